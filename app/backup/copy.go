@@ -28,8 +28,9 @@ const (
 // copier uploads a run's files to its store.
 //
 // Invariant: the copy is at every instant a valid, shorter backup. Files are uploaded by their last timestamp, and a
-// segment only if the copy restores its start. A base whose timestamp the copy already restores adds no moment, so it
-// is left to a background task, and later segments overtake it. That task also deletes expired objects.
+// segment only if a chain of objects leads to its start. A defective object counts for that, since it may be repaired.
+// A base whose timestamp the copy already restores adds no moment, so it is left to a background task, and later
+// segments overtake it. That task also deletes expired objects.
 //
 // The fields belong to the goroutine of run.
 type copier struct {
@@ -78,7 +79,7 @@ func newCopier(r *runner) *copier {
 	c := &copier{CopyOptions: r.opts.Copy, r: r, settings: r.settings, unreadable: map[entry]time.Time{}}
 	c.resumed = r.position
 	c.started = time.Now()
-	c.sizes = map[entry]int64{}
+	c.sizes, c.verified, c.suspects = map[entry]int64{}, map[entry]int64{}, map[entry]error{}
 	c.log = r.log.With("store", c.Name)
 	c.failures.Logger, c.baseLog.Logger = c.log, c.log
 	recorded, isRecorded := readDestination(r.disk)
@@ -224,7 +225,7 @@ func (c *copier) list(ctx context.Context) error {
 	maps.Copy(c.objects, folders[c.subfolder.name])
 	c.warnOfLosses(before, local)
 	c.reviewRecord(list, own.catalog)
-	c.survey(local)
+	c.survey(ctx, local)
 	c.report()
 	if !isFirst {
 		return nil
@@ -281,11 +282,12 @@ func uploadOrder(local catalog, copied []entry) []entry {
 
 // uploadInOrder uploads the files that the copy lacks, except for the bases that segments overtake, which it returns.
 func (c *copier) uploadInOrder(ctx context.Context, local catalog) (overtaken []entry, _ error) {
-	restored := map[ports.Timestamp]bool{}
+	// A chain of objects ends at each timestamp in linked, and a chain of sound objects at each one in restored.
+	linked, restored := map[ports.Timestamp]bool{}, map[ports.Timestamp]bool{}
 	newest, reached := local.newest().through, ports.Timestamp(0)
 	for _, e := range uploadOrder(local, c.recent) {
 		switch {
-		case e.kind == segmentKind && !restored[e.after]:
+		case e.kind == segmentKind && !linked[e.after]:
 			continue
 		case c.objects[e] != nil || c.damaged[e]:
 		case e.kind == baseKind && restored[e.through]:
@@ -297,14 +299,18 @@ func (c *copier) uploadInOrder(ctx context.Context, local catalog) (overtaken []
 			stop := c.failures.Pending(ctx, copyFailing, c.lastErr)
 			o, err := c.upload(ctx, e)
 			stop()
-			if err := c.settle(e, o, err); err != nil {
+			if err := c.settle(ctx, e, o, err); err != nil {
 				return nil, err
 			}
 			if time.Now().After(c.nextReport) {
 				c.report()
 			}
 		}
-		if c.isSound(e) && (e.kind == baseKind || e.kind == segmentKind) {
+		if c.objects[e] == nil || e.kind != baseKind && e.kind != segmentKind {
+			continue
+		}
+		linked[e.through] = true
+		if c.isSound(e) && (e.kind == baseKind || restored[e.after]) {
 			restored[e.through], reached = true, e.through
 		}
 	}
@@ -320,7 +326,7 @@ func (c *copier) startBase(ctx context.Context, base entry) {
 	c.start(func() func() {
 		o, err := c.upload(ctx, base)
 		return func() {
-			if c.baseErr = c.settle(base, o, err); c.baseErr == nil {
+			if c.baseErr = c.settle(ctx, base, o, err); c.baseErr == nil {
 				c.baseLog.Succeeded()
 				c.baseBackoff = 0
 				return
@@ -332,11 +338,11 @@ func (c *copier) startBase(ctx context.Context, base entry) {
 }
 
 // settle records the result of an upload. It returns the error if the upload must be retried.
-func (c *copier) settle(e entry, o Object, err error) error {
+func (c *copier) settle(ctx context.Context, e entry, o Object, err error) error {
 	var defect *FileError
 	switch {
 	case err == nil:
-		c.addObject(e, o)
+		c.addObject(ctx, e, o)
 		c.failures.Succeeded()
 		c.lastErr = nil
 		delete(c.unreadable, e)

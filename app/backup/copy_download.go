@@ -83,10 +83,13 @@ func (c *Copy) downloadFrom(first entry) error {
 	results := make([]download, len(batch))
 	err := inParallel(c.ctx, len(batch), func(ctx context.Context, i int) error {
 		err := c.fetch(ctx, c.objects[batch[i]][0], &results[i])
-		if err != nil && !errors.Is(err, ErrKey) {
+		switch {
+		case errors.Is(err, ErrKey):
+			return fmt.Errorf("%w: no given key decrypts %s", err, c.objects[batch[i]][0].Name)
+		case err != nil:
 			return storeError(ctx, err)
 		}
-		return err
+		return nil
 	})
 	if c.downloads == nil {
 		c.downloads = map[entry]*download{}

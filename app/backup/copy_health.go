@@ -48,7 +48,13 @@ func (f *folder) listedDefect(e entry) *FileError {
 	if e.kind == baseKind {
 		n, _ = f.readNote(e.through) // without a note the size is 0
 	}
-	return f.copy.objects.defect(e, f.copy.objects.leastSize(e, n.size, n.recipients))
+	objects := f.copy.objects
+	least := objects.leastSize(e, n.size, n.recipients)
+	// The run that has uploaded the base may have had another cipher than the run that has uploaded the note.
+	if o := objects[e]; o != nil && n.size <= o[0].Size && o[0].Size < least && f.copy.hasOtherCipher(o[0]) {
+		least = n.size
+	}
+	return objects.defect(e, least)
 }
 
 // checkListing removes the short and the archived bases and segments from the catalog. With verify it leaves the short

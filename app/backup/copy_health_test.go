@@ -86,7 +86,7 @@ func TestStatusOfACopyAgreesWithItsExports(t *testing.T) {
 		names := slices.Sorted(maps.Keys(store.objects))
 		names = slices.DeleteFunc(names, func(name string) bool { return strings.Contains(name, "/backup-") })
 		var verdicts [2]int
-		for seed := range cmp.Or(*flagSeeds, cases(200)) {
+		for seed := range cmp.Or(*flagSeeds, sized(200, 10)) {
 			changed := newMemStore(uint64(seed))
 			changed.objects = store.content()
 			for range 2 {

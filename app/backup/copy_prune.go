@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 )
@@ -48,7 +49,7 @@ func (s objectSet) expired(local catalog, keep time.Duration, short ...entry) []
 // startPrune deletes the expired objects in the background. It stops at the first failure, until the next listing.
 func (c *copier) startPrune(ctx context.Context, local catalog) {
 	c.isPruneDue = false
-	files := c.objects.expired(local, c.Keep, c.shortObjects()...)
+	files := c.objects.expired(local, c.Keep, slices.AppendSeq(c.shortObjects(), maps.Keys(c.suspects))...)
 	objects := make([][]Object, len(files))
 	for i, e := range files {
 		objects[i] = c.objects[e]

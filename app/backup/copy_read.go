@@ -31,7 +31,8 @@ type ReadOptions struct {
 //
 // These functions download only the files that they need, 16 at a time, and fail with [ErrStore] or [ErrKey] if they
 // cannot. Without [InspectOptions].Verify, Inspect uses only the listing and the notes, and so needs no key and finds
-// no inexact spans. A note that cannot be read fails only the readers whose base is not newer than that note.
+// no inexact spans. A note that cannot be read fails only the readers whose base is not newer than that note. If no
+// other note confirms the newest one, readers compare it with the first line of the newest base, if that is readable.
 type Copy struct {
 	ctx     context.Context
 	store   Store
@@ -232,15 +233,22 @@ func openReadable(dir fs.FS) (*folder, error) {
 		for _, item := range slices.Backward(list) {
 			if e, ok := parseName(item.Name()); ok && e.kind == noteKind && err != nil {
 				f, err = openFolder(notedFolder{dir, item.Name()})
+				if defect := (*FileError)(nil); errors.As(err, &defect) {
+					defect.Name = item.Name()
+				}
 			}
 		}
 	}
 	if err != nil {
 		return nil, err
 	}
+	f.copy, _ = dir.(*Copy)
+	if err := f.checkIdentity(); err != nil {
+		return nil, err
+	}
 	f.findKeyspaceName()
 	f.contested = f.overlapping()
-	if f.copy, _ = dir.(*Copy); f.copy != nil {
+	if f.copy != nil {
 		f.useNotes()
 	}
 	f.loadRecord()

@@ -44,7 +44,9 @@ func (c *copier) reviewRecord(list []Object, local catalog) {
 				x.Place == inCopy && len(c.objects) == 0
 		})
 		for _, x := range v.record.all(foundDamage, inCopy) {
-			c.sizes[x.file()] = max(c.sizes[x.file()], c.fileSize(x.file()), x.Size+1)
+			if o := c.objects[x.file()]; o != nil && o[0].Size <= x.Size { // a longer object is judged anew
+				c.sizes[x.file()] = max(c.sizes[x.file()], x.Size+1)
+			}
 		}
 		o, isListed := c.records[v.record.revision]
 		isShort := o.Size != unknownSize && o.Size < int64(len(c.r.encode(v.record.members()...)))

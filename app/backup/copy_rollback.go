@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bytes"
+	"compress/gzip"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -130,14 +131,14 @@ func (r *runner) encodeAgain(ctx context.Context, f *folder, s entry, w io.Write
 }
 
 // matches reports whether an object has the text that write produces. If the object is encrypted, or the job may not
-// read it, the size decides.
+// read it, the size decides. That size differs if another version of Go has compressed the object.
 func (c *copier) matches(ctx context.Context, o Object, write func(io.Writer) error) (bool, error) {
 	if o.isEncrypted() {
 		return c.matchesEncrypted(o, write)
 	}
 	own, stored := sha256.New(), sha256.New()
-	file := countingWriter{w: own}
-	if err := compress(&file, write); err != nil {
+	file := countingWriter{w: io.Discard}
+	if err := compress(&file, func(w io.Writer) error { return write(io.MultiWriter(w, own)) }); err != nil {
 		return false, err
 	}
 	body, err := c.Store.Open(ctx, o.Name)
@@ -147,8 +148,12 @@ func (c *copier) matches(ctx context.Context, o Object, write func(io.Writer) er
 		return false, err
 	}
 	defer body.Close()
-	_, err = io.Copy(stored, body)
-	return err == nil && bytes.Equal(own.Sum(nil), stored.Sum(nil)), err
+	source := &errorRecorder{Reader: body}
+	text, err := gzip.NewReader(source)
+	if err == nil {
+		_, err = io.Copy(stored, text)
+	}
+	return err == nil && bytes.Equal(own.Sum(nil), stored.Sum(nil)), source.err // a damaged object differs
 }
 
 func (c *copier) matchesEncrypted(o Object, write func(io.Writer) error) (bool, error) {

@@ -16,7 +16,7 @@ import (
 
 // forEachAccess runs a test with a store whose objects the job can read, may not read, and cannot decrypt.
 func forEachAccess(t *testing.T, test func(*testing.T, *memStore, *CopyOptions)) {
-	for _, access := range []string{"readable", "denied", "encrypted"} {
+	for _, access := range []string{"readable", "encrypted", "denied"}[:sized(3, 2)] {
 		t.Run(access, func(t *testing.T) {
 			store := newMemStore(0)
 			opts := &CopyOptions{Store: store, Name: "memory"}
@@ -32,7 +32,7 @@ func forEachAccess(t *testing.T, test func(*testing.T, *memStore, *CopyOptions))
 }
 
 func TestFolderDoesNotInventTheLostHours(t *testing.T) {
-	for _, key := range []string{"user/1", "room/1"} { // a watched key, and a compared one
+	for _, key := range []string{"user/1", "room/1"}[:cases(2)] { // a watched key, and a compared one
 		forEachAccess(t, func(t *testing.T, store *memStore, opts *CopyOptions) {
 			morning, noon := data{key: "morning"}, data{key: "noon"}
 			var snapshot fstest.MapFS
@@ -86,7 +86,7 @@ func TestFolderThatWentBackAloneStaysRestorable(t *testing.T) {
 			w.NoErr(err)
 			w.copyOnce()
 			snapshot, s := w.disk.copy(), w.start()
-			for i := range 6 {
+			for i := range sized(6, 3) {
 				value := fmt.Sprint(i)
 				w.write(data{"a": value, "b": value, "b2": deleted, "c": value, "room/1": value, "user/1": value})
 				time.Sleep(time.Second)

@@ -43,7 +43,7 @@ func TestCopyIsAShorterBackupAndSurvivesItsHost(t *testing.T) {
 			})
 			before := store.content()
 			simulate(t, sim.Config{}, func(w *world) {
-				time.Sleep(time.Hour)
+				time.Sleep(sized(time.Hour, 5*time.Minute))
 				trial := newCopyTrial(w, store, seed)
 				w.NoErr(trial.run(false, false).stop())
 				trial.checkStates(false)
@@ -80,7 +80,7 @@ func newCopyTrial(w *world, store *memStore, seed int) *copyTrial {
 func (w *copyTrial) run(writes, expires bool) *service {
 	s := w.start()
 	w.awaitCopy()
-	for step := range 14 {
+	for step := range sized(14, 4) {
 		if writes {
 			w.write(data{"kept": "1", fmt.Sprint("k", w.store.choose(4)): fmt.Sprint(step), fmt.Sprint("k", step%5): deleted})
 		}

@@ -1,10 +1,15 @@
 package backup
 
-import "strings"
+import (
+	"io"
+	"strings"
+)
 
 // A base's note is uploaded before the base, so it records the size of the file and not that of the encrypted object.
 // With age, that size follows from the file's size and the recipients (age-encryption.org/v1).
 const (
+	// ageIntro is the first line of the header.
+	ageIntro = "age-encryption.org/v1\n"
 	// ageFraming is the size of the header's first and last line, and of the payload's nonce.
 	ageFraming = 22 + 48 + 16
 	// Each chunk of the payload has an authentication tag.
@@ -21,13 +26,40 @@ func (s objectSet) leastSize(e entry, fileSize int64, recipients []string) int64
 	if fileSize == 0 || expected == 0 || s[e] == nil || !s[e][0].isEncrypted() {
 		return fileSize
 	}
-	withoutStanzas := ageFraming + fileSize + (fileSize+ageChunk-1)/ageChunk*ageTag
-	// A run with other recipients may have uploaded the object, so any whole number of stanzas is accepted.
-	found := s[e][0].Size - withoutStanzas
-	if found > 0 && (found%x25519Stanza == 0 || found%hybridStanza == 0) {
+	if s.fits(e, fileSize) {
 		return s[e][0].Size
 	}
-	return withoutStanzas + expected
+	return sizeWithoutStanzas(fileSize) + expected
+}
+
+// fits reports whether an object has exactly the size of its file, or that of the file encrypted with age. A run with
+// other recipients may have uploaded the object, so any whole number of stanzas is accepted.
+func (s objectSet) fits(e entry, fileSize int64) bool {
+	o := s[e][0]
+	if fileSize == 0 {
+		return false
+	}
+	if !o.isEncrypted() {
+		return o.Size == fileSize
+	}
+	stanzas := o.Size - sizeWithoutStanzas(fileSize)
+	return stanzas > 0 && (stanzas%x25519Stanza == 0 || stanzas%hybridStanza == 0)
+}
+
+func sizeWithoutStanzas(fileSize int64) int64 {
+	return ageFraming + fileSize + (fileSize+ageChunk-1)/ageChunk*ageTag
+}
+
+// hasOtherCipher reports whether an object can be read, and does not begin like the output of age.
+func (c *Copy) hasOtherCipher(o Object) bool {
+	body, err := c.store.Open(c.ctx, o.Name)
+	if err != nil {
+		return false
+	}
+	defer body.Close()
+	head := make([]byte, len(ageIntro))
+	_, err = io.ReadFull(body, head)
+	return err == nil && string(head) != ageIntro
 }
 
 // stanzasSize returns the size of the recipients' stanzas, or 0 unless all are native keys of age.

@@ -1,8 +1,8 @@
 package backup
 
 import (
+	"context"
 	"errors"
-	"io/fs"
 	"maps"
 	"slices"
 	"time"
@@ -19,14 +19,20 @@ const (
 
 // copyHealth is what the copier has concluded from its last listing and its uploads.
 type copyHealth struct {
-	// recent lists the sound objects from the base on that the folder's files and the retention need. The work for a
-	// segment visits only these, so it does not grow with the store.
+	// recent lists the objects from the base on that the folder's files and the retention need. The work for a segment
+	// visits only these, so it does not grow with the store.
 	recent []entry
 	// defects has the short and the archived objects. They are not uploaded again, since Put need not replace an object.
 	defects map[entry]*FileError
-	// sizes has lower bounds for the sizes of the objects whose files the run has seen.
-	sizes map[entry]int64
-	// needsBase is the timestamp from which a base follows all defects. requested is when the run was last asked for one.
+	// sizes has proven lower bounds for the sizes of objects. verified has the sizes of the files that verifiedSize has
+	// read.
+	sizes, verified map[entry]int64
+	// suspects has the objects that look short without evidence, each with the reason for a warning or with nil.
+	suspects map[entry]error
+	// hasOtherCipher is set once an object was too short for the run's cipher, but not for its verified file.
+	hasOtherCipher bool
+	// needsBase is the timestamp from which a base follows all defects and suspects. requested is when the run was
+	// last asked for one.
 	needsBase ports.Timestamp
 	requested time.Time
 	// gaps has the gaps that count, by the timestamps that end them.
@@ -36,13 +42,16 @@ type copyHealth struct {
 }
 
 // survey finds the defects and the recent objects in a new listing. local has the folder's files.
-func (c *copier) survey(local catalog) {
-	maps.DeleteFunc(c.sizes, func(e entry, _ int64) bool { return c.objects[e] == nil })
+func (c *copier) survey(ctx context.Context, local catalog) {
+	isGone := func(e entry, _ int64) bool { return c.objects[e] == nil }
+	maps.DeleteFunc(c.sizes, isGone)
+	maps.DeleteFunc(c.verified, isGone)
+	maps.DeleteFunc(c.suspects, func(e entry, _ error) bool { return c.objects[e] == nil })
 	files := local.inOrder()
 	withNotes := slices.Concat(files, local.notes) // an upload only adds members to a note
 	for _, e := range withNotes {
-		if c.objects[e] != nil && c.sizes[e] == 0 {
-			c.sizes[e] = c.objects.leastSize(e, c.fileSize(e), c.Recipients)
+		if c.objects[e] != nil {
+			c.judgeSize(ctx, e)
 		}
 	}
 	c.defects, c.needsBase = map[entry]*FileError{}, 0
@@ -61,57 +70,52 @@ func (c *copier) survey(local catalog) {
 		horizon = min(horizon, files[0].after)
 	}
 	oldest, _ := usable.oldestNeeded(horizon) // nothing precedes the zero entry
-	c.recent = slices.DeleteFunc(sound, func(e entry) bool { return e.precedes(oldest) })
+	c.recent = slices.DeleteFunc(slices.Collect(maps.Keys(c.objects)), func(e entry) bool { return e.precedes(oldest) })
 }
 
 // isSound reports whether the copy has an object without a defect for a file.
 func (c *copier) isSound(e entry) bool { return c.objects[e] != nil && c.defects[e] == nil }
 
-// fileSize returns the size of a file in the folder, or 0 if that is not known. A damaged note has no size, since
-// another one is uploaded in its place.
-func (c *copier) fileSize(e entry) int64 {
-	info, err := fs.Stat(c.r.disk, e.name())
-	if err == nil && e.kind == noteKind {
-		_, err = c.r.reader(c.r.disk).readNote(e.through)
-	}
-	if err != nil {
-		return 0
-	}
-	return info.Size()
-}
-
 // addObject records the object that an upload has created or found.
-func (c *copier) addObject(e entry, o Object) {
-	if c.objects[e] != nil { // a listing during the upload has found it
-		c.recent = slices.DeleteFunc(c.recent, func(listed entry) bool { return listed == e })
-		delete(c.defects, e)
+func (c *copier) addObject(ctx context.Context, e entry, o Object) {
+	if c.objects[e] == nil { // otherwise a listing during the upload has found it
+		c.recent = append(c.recent, e)
 	}
 	c.objects[e] = []Object{o}
-	c.sizes[e] = max(o.Size, c.objects.leastSize(e, c.fileSize(e), c.Recipients))
+	delete(c.defects, e)
+	delete(c.sizes, e)
+	c.judgeSize(ctx, e)
+	c.sizes[e] = max(c.sizes[e], o.Size)
 	if defect := c.objects.defect(e, c.sizes[e]); defect != nil {
 		c.defects[e] = defect
-		c.noteDefects([]entry{e})
-		return
-	}
-	c.recent = append(c.recent, e)
-	if e.kind == baseKind {
+	} else if e.kind == baseKind {
 		c.log.Info("a base is copied", "at", describe(e.through), "object", o.Name)
 	}
+	c.noteDefects([]entry{e})
 }
 
-// noteDefects logs the defects among the objects of the folder's files, and moves needsBase past them.
+// noteDefects logs the defective and the suspect objects among those of some files, and moves needsBase past them.
 func (c *copier) noteDefects(files []entry) {
-	files = slices.DeleteFunc(files, func(e entry) bool { return c.defects[e] == nil })
+	var reasons []error
 	for _, e := range files {
+		reason, isSuspect := c.suspects[e]
+		if defect := c.defects[e]; defect != nil {
+			reason = defect
+		} else if !isSuspect {
+			continue
+		}
 		c.needsBase = max(c.needsBase, e.after+1, e.through)
+		if reason != nil {
+			reasons = append(reasons, reason)
+		}
 	}
-	if len(files) > 0 {
-		c.log.Warn(objectsDamaged, "objects", len(files), "first", c.defects[files[0]])
+	if len(reasons) > 0 {
+		c.log.Warn(objectsDamaged, "objects", len(reasons), "first", reasons[0])
 	}
 }
 
-// requestBase makes the run take a base unless one follows all defects. It does so at most hourly, or a store that
-// damages every object would fill the disk with bases.
+// requestBase makes the run take a base unless one follows all defective and suspect objects. It does so at most
+// hourly, or a store that damages every object would fill the disk with bases.
 func (c *copier) requestBase(local catalog) {
 	lastBase := catalog{bases: local.bases}.newest().through
 	isNeeded := c.needsBase > max(lastBase, ports.Timestamp(c.r.copySince.Load()))
@@ -146,7 +150,8 @@ func (c *copier) warnOfLosses(before objectSet, local catalog) {
 func (c *copier) report() {
 	durable, began := c.durable(), time.Now()
 	var copied Progress
-	files := durable.usable(newCatalog(c.recent))
+	sound := slices.DeleteFunc(slices.Clone(c.recent), func(e entry) bool { return !c.isSound(e) })
+	files := durable.usable(newCatalog(sound))
 	intervals := files.intervals()
 	if len(files.notes) > 0 { // readers need one in place of backup.json
 		copied.describe(files.bases, intervals)

@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -24,6 +25,9 @@ func TestCopyResumesAtANewBaseAfterADefectiveObject(t *testing.T) {
 		"empty segment": {"/changes-", 0, 1}, "cut segment": {"/changes-", 80, 1}, "empty note": {"/backup-", 0, 0},
 		"cut note": {"/backup-", 80, 0},
 	} {
+		if testing.Short() && !slices.Contains([]string{"archived base", "cut segment", "cut note"}, name) {
+			continue
+		}
 		t.Run(name, func(t *testing.T) {
 			simulateCopy(t, func(w *world, store *memStore) {
 				w.copyOnce()
@@ -59,7 +63,7 @@ func TestCopyResumesAtANewBaseAfterADefectiveObject(t *testing.T) {
 }
 
 func TestStoreThatLeavesEmptyObjectsCausesOneBaseAnHour(t *testing.T) {
-	for _, part := range []string{"/base-", "/backup-"} {
+	for _, part := range []string{"/base-", "/backup-"}[:cases(2)] {
 		simulateCopy(t, func(w *world, store *memStore) {
 			store.before = func(_ context.Context, op, name string) error {
 				if op == "put" && strings.Contains(name, part) {

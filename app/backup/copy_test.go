@@ -99,7 +99,7 @@ func TestEncryptedCopyGetsNoPlainUploads(t *testing.T) {
 
 func TestSegmentsOvertakeASlowBase(t *testing.T) {
 	simulateCopy(t, func(w *world, store *memStore) {
-		w.opts.DumpEvery = 10 * time.Second
+		w.opts.DumpEvery, w.opts.Every = sized(10*time.Second, 20*time.Second), sized(2*time.Second, 5*time.Second)
 		s := w.start()
 		w.awaitCopy()
 		first, released := w.progress().CopyLastDump, make(chan struct{})
@@ -161,7 +161,7 @@ func TestCopySkipsDamagedAndForeignFiles(t *testing.T) {
 }
 
 func TestHourlyListingRepairsAndPrunesTheCopy(t *testing.T) {
-	simulateCopyWithFeed(t, 3*time.Second, func(w *world, store *memStore) {
+	simulateCopyWithFeed(t, sized(3*time.Second, 8*time.Second), func(w *world, store *memStore) {
 		w.opts.Every, w.opts.DumpEvery, w.opts.Keep = time.Minute, 5*time.Minute, 10*time.Minute
 		w.opts.Copy.Keep = 15 * time.Minute
 		store.fail("delete", "", fs.ErrPermission)

@@ -14,7 +14,7 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// This file uploads one file. Its methods change no field of the copier, so the background task can call them.
+// This file uploads one file. The upload of a base changes no field of the copier, so the background task can make it.
 
 // upload copies a file to the store. A defect of the file is a [*FileError].
 func (c *copier) upload(ctx context.Context, e entry) (Object, error) {
@@ -59,8 +59,8 @@ func (r *runner) reader(dir fs.FS) *folder {
 	return &folder{dir: dir, identity: r.identity, inexact: map[entry]app.KeyRange{}}
 }
 
-// uploadNote uploads a base's note, with the base's size and the recipients. If the folder lacks a valid note, it makes
-// one from the base.
+// uploadNote uploads a base's note, with the base's verified size and the recipients. If the folder lacks a valid note,
+// it makes one from the base.
 func (c *copier) uploadNote(ctx context.Context, e entry, o *Object) error {
 	f := c.r.reader(c.r.disk)
 	n, err := f.readNote(e.through)
@@ -70,7 +70,7 @@ func (c *copier) uploadNote(ctx context.Context, e entry, o *Object) error {
 		}
 		n.settings, n.written, n.mismatch, n.unchecked = c.settings, c.r.clock(), len(f.markers) > 0, len(f.unchecked) > 0
 	}
-	n.size = c.fileSize(baseAt(e.through))
+	n.size = c.verifiedSize(ctx, baseAt(e.through))
 	recipients, _ := json.Marshal(append([]string{}, c.Recipients...)) // strings have an encoding
 	text := f.encode(fmt.Appendf(n.members(), `,"recipients":%s`, recipients)...)
 	return c.put(ctx, o, bytes.NewReader(text), int64(len(text)))

@@ -306,3 +306,19 @@ func TestEditedValueIsFoundByTheChecksum(t *testing.T) {
 		require.ErrorContains(t, err, "the checksum does not match")
 	}
 }
+
+func TestExportReportsTheBaseThatItAvoids(t *testing.T) {
+	intact, source := new(builder).build("own", []step{{keys: [3]string{"b"}, hasBase: true}})
+	for _, length := range []int{0, len(intact[baseAt(4).name()].Data) - 1} {
+		files := maps.Clone(intact)
+		files[baseAt(4).name()] = &fstest.MapFile{Data: slices.Clone(intact[baseAt(4).name()].Data[:length])}
+		var reported []string
+		opts := ExportOptions{OnDamaged: func(file *FileError) { reported = append(reported, file.Name) }}
+		_, _, err := export(intact, opts)
+		require.NoError(t, err)
+		got, _, err := export(files, opts)
+		require.NoError(t, err)
+		require.Equal(t, source[4], got)
+		require.Equal(t, []string{baseAt(4).name()}, reported)
+	}
+}

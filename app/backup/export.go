@@ -45,6 +45,9 @@ func Export(ctx context.Context, dir fs.FS, w io.Writer, opts ExportOptions) (du
 	}
 	defer f.setMeter(nil)
 	report, err := f.export(ctx, w, opts, true)
+	if err == nil {
+		f.reportDamage(opts.OnDamaged)
+	}
 	return report, wrap("export", err)
 }
 
@@ -81,7 +84,22 @@ func ExportToFile(ctx context.Context, dir fs.FS, file *os.File, opts ExportOpti
 		report.WriteReport, err = f.export(ctx, file, opts, false)
 		return err
 	})
+	if err == nil {
+		f.reportDamage(opts.OnDamaged)
+	}
 	return report, wrap("export", err)
+}
+
+// reportDamage passes each file in which reads have found a defect to report, which may be nil. It omits absent files,
+// which retention may have deleted since the listing.
+func (f *folder) reportDamage(report func(*FileError)) {
+	isReported := map[entry]bool{}
+	for _, defect := range f.found {
+		if report != nil && !isReported[defect.entry] && !errors.Is(defect, fs.ErrNotExist) {
+			isReported[defect.entry] = true
+			report(defect)
+		}
+	}
 }
 
 // beginExport opens a folder, completes the options, and has the plan confirmed. The caller removes the folder's meter.
@@ -238,11 +256,21 @@ func describeStart(i Interval) string {
 
 // compress calls write with a writer that compresses into w.
 func compress(w io.Writer, write func(io.Writer) error) error {
-	z, _ := gzip.NewWriterLevel(w, gzip.BestSpeed) // the level is valid
-	if err := write(z); err != nil {
+	return new(compressor).compress(w, write)
+}
+
+// compressor reuses the tables of gzip, which take a megabyte, for one file after another.
+type compressor struct{ z *gzip.Writer }
+
+func (c *compressor) compress(w io.Writer, write func(io.Writer) error) error {
+	if c.z == nil {
+		c.z, _ = gzip.NewWriterLevel(nil, gzip.BestSpeed) // the level is valid
+	}
+	c.z.Reset(w)
+	if err := write(c.z); err != nil {
 		return err
 	}
-	return z.Close()
+	return c.z.Close()
 }
 
 func (f *folder) writeDump(ctx context.Context, m *moment, w io.Writer, report *dump.WriteReport) error {

@@ -49,6 +49,8 @@ type folder struct {
 	// listing has the files of catalog, as dir has listed them.
 	listing []fs.DirEntry
 	identity
+	// isDisputed is set if the only other note contradicts identity, and no base can be read to decide.
+	isDisputed bool
 	catalog
 	// contested lists the segments that overlap another one, also if they are damaged. Only readers set it.
 	contested []entry

@@ -37,6 +37,14 @@ func cases(n int) int {
 	return n
 }
 
+// sized returns the size of a test's full form, or with -short that of its smaller form.
+func sized[T any](full, short T) T {
+	if testing.Short() {
+		return short
+	}
+	return full
+}
+
 // world is a simulated source, and the disk of its backup.
 type world struct {
 	*simtest.World

@@ -192,6 +192,7 @@ func (scrambler) Close() error                  { return nil }
 
 func unscramble(r io.Reader) (io.Reader, error) {
 	data, err := io.ReadAll(r)
+	data = bytes.TrimLeft(bytes.TrimPrefix(data, []byte(fakeAgeIntro)), " ")
 	data, hasHeader := bytes.CutPrefix(data, []byte(scrambleHeader))
 	if err == nil && !hasHeader {
 		err = errors.New("it is not scrambled")

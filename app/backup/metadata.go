@@ -116,14 +116,20 @@ func readJSON(dir fs.FS, name string, use func(identity, dumpfile.Object) error)
 }
 
 // readIdentity reads backup.json.
-func readIdentity(dir fs.FS) (id identity, _ error) {
-	err := readJSON(dir, identityName, func(found identity, _ dumpfile.Object) error {
-		id = found
-		return nil
-	})
+func readIdentity(dir fs.FS) (identity, error) {
+	id, err := readIdentityIn(dir, identityName)
 	if errors.Is(err, fs.ErrNotExist) {
 		err = fmt.Errorf("%w: it has no %s", ErrNoBackup, identityName)
 	}
+	return id, err
+}
+
+// readIdentityIn reads the members of backup.json from any JSON file of a backup.
+func readIdentityIn(dir fs.FS, name string) (id identity, _ error) {
+	err := readJSON(dir, name, func(found identity, _ dumpfile.Object) error {
+		id = found
+		return nil
+	})
 	return id, err
 }
 
@@ -176,16 +182,14 @@ func parseDuration(o dumpfile.Object, name string) time.Duration {
 	return max(d, 0)
 }
 
-// parseSettings reads the members of settings.json or of a note, whose identity is id.
-func (f *folder) parseSettings(id identity, o dumpfile.Object) (settings, error) {
+// parseSettings reads the members of settings.json or of a note.
+func parseSettings(o dumpfile.Object) (settings, error) {
 	s := settings{
 		keep: parseDuration(o, "keep_ms"), every: parseDuration(o, everyMember), dumpEvery: parseDuration(o, "base_every_ms"),
 	}
 	_ = json.Unmarshal(o["barrier"], &s.barrier) // an empty name is rejected below
-	switch suffix, hasPrefix := strings.CutPrefix(s.barrier, barrierPrefix); {
-	case id.job != f.job:
-		return settings{}, errForeign
-	case s.keep == 0 || s.every == 0 || s.dumpEvery == 0 || !hasPrefix || !isID(suffix):
+	suffix, hasPrefix := strings.CutPrefix(s.barrier, barrierPrefix)
+	if s.keep == 0 || s.every == 0 || s.dumpEvery == 0 || !hasPrefix || !isID(suffix) {
 		return settings{}, errors.New("a setting is missing or invalid")
 	}
 	return s, nil
@@ -194,7 +198,10 @@ func (f *folder) parseSettings(id identity, o dumpfile.Object) (settings, error)
 // readSettings reads settings.json, which the folders of early releases lack.
 func (f *folder) readSettings() (s settings, _ error) {
 	err := readJSON(f.dir, settingsName, func(id identity, o dumpfile.Object) (err error) {
-		s, err = f.parseSettings(id, o)
+		if id.job != f.job {
+			return errForeign
+		}
+		s, err = parseSettings(o)
 		return err
 	})
 	return s, err
@@ -234,7 +241,10 @@ func (n *note) members() []byte {
 func (f *folder) readNote(at ports.Timestamp) (note, error) {
 	n := note{at: at, count: -1}
 	err := readJSON(f.dir, noteAt(at).name(), func(id identity, o dumpfile.Object) (err error) {
-		if n.settings, err = f.parseSettings(id, o); err != nil {
+		if err := f.checkNote(id); err != nil {
+			return err
+		}
+		if n.settings, err = parseSettings(o); err != nil {
 			return err
 		}
 		n.mismatch, n.unchecked = string(o[mismatchMember]) == "true", string(o[uncheckedMember]) == "true"

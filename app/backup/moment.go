@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/tikvx/tikvx/app"
@@ -94,13 +95,30 @@ func (f *folder) gapError(at ports.Timestamp) error {
 	intervals := f.intervals()
 	for i := len(intervals) - 1; i >= 0; i-- {
 		if end := intervals[i].Through; end < at {
-			return fmt.Errorf("%w: the nearest earlier time that it can restore is %s", ErrGap, describe(end))
+			return fmt.Errorf("%w: the nearest earlier time that it can restore is %s%s", ErrGap, describe(end),
+				f.bucketAdvice(at))
 		}
 	}
 	if len(intervals) == 0 {
 		return errNoBase
 	}
-	return fmt.Errorf("%w: it begins at %s", ErrGap, describeStart(intervals[0]))
+	return fmt.Errorf("%w: it begins at %s%s", ErrGap, describeStart(intervals[0]), f.bucketAdvice(at))
+}
+
+// bucketAdvice returns a clause that names the copy for a moment in a gap, or "" if nothing suggests that a copy has
+// the moment.
+func (f *folder) bucketAdvice(at ports.Timestamp) string {
+	for _, x := range f.record.all(foundRollback, f.place()) {
+		if x.After < at && at <= x.Copied {
+			return fmt.Sprintf("; the folder was rolled back, so restore this time from the subfolder %s of the bucket %q, "+
+				"which ends at %s", x.Subfolder, x.Store, describe(x.Copied))
+		}
+	}
+	wasRecorded := slices.ContainsFunc(slices.Concat(f.segments, f.missing()), func(e entry) bool { return e.has(at) })
+	if recorded, hasCopy := readDestination(f.dir); hasCopy && wasRecorded {
+		return fmt.Sprintf("; the folder has lost a file, which the bucket %q may still have", recorded.name)
+	}
+	return ""
 }
 
 // collect sorts the changes of a moment's segments. If m.at lies inside a segment that has compared any of m.keys,

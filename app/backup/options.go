@@ -121,6 +121,9 @@ type ExportOptions struct {
 	// OnEarlier, if not nil, is called at the end of an export whose moment was rounded down, or which fails with
 	// [ErrInexact]. It gets the parts of the range, if any, whose export at At would be exact.
 	OnEarlier func(exact []app.KeyRange)
+	// OnDamaged, if not nil, is called at the end of a successful export, once for each damaged or unreadable file that
+	// the export has found and avoided, such as a base in whose place it has used an older one.
+	OnDamaged func(*FileError)
 }
 
 // withDefaults returns the options with their defaults, or the error for an invalid option. The default of Keep

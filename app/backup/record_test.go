@@ -67,8 +67,9 @@ func TestNoReaderCallsAKnownDefectHealthy(t *testing.T) {
 			random := newMemStore(uint64(seed))
 			var verdicts []verdict
 			var isAlerting [3]bool
+			var touched []string
 			w.copyOnce()
-			for step := range 4 {
+			for step := range sized(4, 2) {
 				at := w.write(data{"b": fmt.Sprint(step)})
 				pairs, err := w.snapshot(w.Context(), at)
 				w.NoErr(err)
@@ -82,6 +83,7 @@ func TestNoReaderCallsAKnownDefectHealthy(t *testing.T) {
 					v.folder = nil
 				case 1:
 					w.truncate(store, victim)
+					touched = append(touched, victim.name())
 					v.copy = nil
 				case 2:
 					w.destroy("b")
@@ -99,6 +101,8 @@ func TestNoReaderCallsAKnownDefectHealthy(t *testing.T) {
 				}
 				p := w.progress()
 				require.Equal(w, isAlerting, [3]bool{p.FolderGaps > 0, p.CopyGaps > 0, p.FolderMismatches > 0}, "seed %d", seed)
+				w.requireBlamesOnly(store, touched)
+				w.requireNewestRestores(store)
 				for _, v := range verdicts {
 					w.requireVerdict(w.disk.copy(), v.at, v.folder)
 					w.requireVerdict(w.copied(store), v.at, v.copy)

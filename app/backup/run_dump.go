@@ -254,6 +254,9 @@ func (r *runner) commitBase(ctx context.Context, base stagedBase) error {
 		_ = r.disk.remove(noteAt(n.at).name()) // otherwise retention removes it
 		return err
 	}
+	unlock := r.inventory.lock()
+	r.inventory.lastPublished = base
+	unlock()
 	r.log.Info("a base is published", "at", describe(base.at), "keys", base.keys, "bytes", base.size)
 	return r.retry(ctx, func() error {
 		_, err := r.survey(ctx, baseAt(base.at), func(p *Progress) {

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -73,7 +74,7 @@ func (r *runner) checkFolder() (*folder, error) {
 	case f.keyspace != r.keyspace || f.keyspaceName != "" && f.keyspaceName != r.keyspaceName:
 		return nil, fmt.Errorf("%w: it has another keyspace", ErrOtherSource)
 	case !sameRange(f.keys, r.keys):
-		return nil, fmt.Errorf("%w: it has another range", ErrOtherSource)
+		return nil, cmp.Or(f.checkIdentity(), fmt.Errorf("%w: it has another range", ErrOtherSource))
 	}
 	return f, nil
 }
@@ -136,7 +137,7 @@ func (r *runner) resume(ctx context.Context, f *folder) error {
 	if newest.through != 0 {
 		err := f.check(ctx, newest, newest.kind == segmentKind)
 		if errors.Is(err, ErrDamaged) && f.readErr == nil {
-			return fmt.Errorf("%w; restore it from a copy, or remove it", err)
+			return cmp.Or(f.checkIdentity(), fmt.Errorf("%w; restore it from a copy, or remove it", err))
 		} else if err != nil {
 			return err
 		}

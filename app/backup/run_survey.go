@@ -47,6 +47,8 @@ type inventory struct {
 	// lastBase and lastSegment are the timestamps up to which bases and segments are durable. A later file may have its
 	// name, and not be synced yet.
 	lastBase, lastSegment ports.Timestamp
+	// lastPublished is the last base that this run has published.
+	lastPublished stagedBase
 	// damaged lists the files that the run or its copier has found damaged, and markers the known mismatches.
 	damaged, markers []entry
 	// record is the record of defects. isChanged is set while its latest change has no revision.

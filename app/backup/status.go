@@ -86,7 +86,7 @@ type Overlap struct {
 }
 
 // Inspect describes a backup. It needs no cluster and no lock. Damaged files are part of the status, not an error,
-// unless backup.json is one of them.
+// unless one of them is backup.json, or the only note that can stand in for it.
 func Inspect(ctx context.Context, dir fs.FS, opts InspectOptions) (Status, error) {
 	if ctx == nil || dir == nil {
 		return Status{}, rangeread.Misuse("inspect", "argument", "the context and the folder must not be nil")

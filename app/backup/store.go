@@ -49,7 +49,7 @@ type Object struct {
 // [ErrEncrypted] and a backup's files at the store's top level do.
 //
 // An object that the hourly listing shows as too short or archived is not replaced. Run warns, and takes a base if none
-// follows that object.
+// follows that object. It records the object as damaged only if it is shorter than its verified file, or has shrunk.
 //
 // If the copy has segments beyond the folder's position, as after the host has returned to a disk snapshot, Run warns
 // and leaves them alone. It takes a base, and copies from there on to a new subfolder, which it records in the folder.
@@ -66,7 +66,7 @@ type CopyOptions struct {
 	// The output must be at least as long as the input. Two calls may overlap.
 	Encrypt func(w io.Writer) (io.WriteCloser, error)
 	// Recipients name the public keys of Encrypt in the notes of bases, which are not encrypted. If they are native
-	// keys of age, an object that is shorter than the output of age counts as damaged.
+	// keys of age, Run warns of an object that is shorter than the output of age, and [Inspect] reports such a base.
 	Recipients []string
 }
 
@@ -77,7 +77,8 @@ var (
 	// ErrEncrypted means that [CopyOptions].Encrypt is nil, although the job's copy is encrypted. A job without a copy
 	// gets it if that of any other job in the store is encrypted.
 	ErrEncrypted = errscope.New("the bucket contains an encrypted backup, so uploads must be encrypted")
-	// ErrKey means that an object is encrypted, and [ReadOptions].Decrypt is nil or lacks its key.
+	// ErrKey means that an object is encrypted, and [ReadOptions].Decrypt is nil or lacks its key. The error names
+	// the object.
 	ErrKey = errscope.New("the key of the encrypted copy is missing")
 )
 
