@@ -61,7 +61,7 @@ func TestBacklogIsReadInParts(t *testing.T) {
 			return data{fmt.Sprintf("k%03d", i): value}
 		}, false},
 	} {
-		if testing.Short() && name != "hot keys" && name != "a large commit" {
+		if testing.Short() && name != "hot keys" {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {

@@ -69,6 +69,9 @@ func TestLostDirectoryEndsTheBackup(t *testing.T) {
 			return os.CopyFS(dir, os.DirFS(dir+".old"))
 		},
 	} {
+		if testing.Short() && name != "unmounted" && name != "a copy" {
+			continue
+		}
 		t.Run(name, func(t *testing.T) {
 			dir := filepath.Join(t.TempDir(), "backup")
 			simulate(t, sim.Config{}, func(w *world) {

@@ -15,7 +15,7 @@ import (
 // forEachReadFault runs a test for each kind of file and each way in which its read can fail.
 func forEachReadFault(t *testing.T, test func(*world, *readFault)) {
 	for _, prefix := range []string{identityName, "base", "changes"} {
-		for _, atOpen := range []bool{true, false} {
+		for _, atOpen := range sized([]bool{true, false}, []bool{prefix != "base"}) {
 			t.Run(fmt.Sprint(prefix, " atOpen=", atOpen), func(t *testing.T) {
 				simulate(t, sim.Config{}, func(w *world) {
 					w.opts.Range = watchedKeys

@@ -13,7 +13,7 @@ import (
 )
 
 func TestOnlyAGivenKeepLowersTheRetention(t *testing.T) {
-	for _, lost := range []string{"^$", "settings", `settings|backup-`} {
+	for _, lost := range []string{"^$", "settings", `settings|backup-`}[sized(0, 2):] {
 		simulate(t, sim.Config{}, func(w *world) {
 			w.opts.Range, w.opts.Keep, w.opts.MaxLag = watchedKeys, 30*day, 5*day
 			for range 5 {
@@ -47,7 +47,7 @@ func TestOnlyAGivenKeepLowersTheRetention(t *testing.T) {
 }
 
 func TestOneClockDeletesNothing(t *testing.T) {
-	for _, step := range [][2]time.Duration{{30 * day, 0}, {0, 30 * day}} {
+	for _, step := range [][2]time.Duration{{30 * day, 0}, {0, 30 * day}}[:cases(2)] {
 		simulate(t, sim.Config{}, func(w *world) {
 			w.opts.Range, w.opts.DumpEvery = watchedKeys, 4*time.Second
 			s := w.start()

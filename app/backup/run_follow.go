@@ -98,6 +98,8 @@ type follower struct {
 	changes []app.Change
 	size    int
 	through ports.Timestamp
+	// zip compresses the segments.
+	zip compressor
 }
 
 // follow publishes segments until it fails, or until ctx has ended and the last one is written.
@@ -297,7 +299,7 @@ func (f *follower) cut(ctx, work context.Context) error {
 // publishSegment returns the number of the segment's changes, and the size of its file.
 func (f *follower) publishSegment(ctx context.Context, segment entry) (count, size int64, err error) {
 	size, err = publish(f.disk, segment.name(), func(w io.Writer) error {
-		return compress(w, func(w io.Writer) error {
+		return f.zip.compress(w, func(w io.Writer) error {
 			s := beginSegment(w, f.job, segment, f.compared)
 			for i := range f.changes {
 				if err := s.Add(&f.changes[i]); err != nil {

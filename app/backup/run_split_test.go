@@ -46,7 +46,7 @@ func (w *world) writeRooms() (stop func()) {
 // writeUsers ends the region's feed, and commits a backlog whose scan takes longer than a write.
 func (w *world) writeUsers() {
 	users := data{"room/0": "taken"}
-	for i := range 200 {
+	for i := range sized(200, 100) {
 		users[fmt.Sprint("user/", i)] = strings.Repeat("v", 50000)
 	}
 	w.write(users)
@@ -114,6 +114,9 @@ func TestBackupSplitsForNoOtherReason(t *testing.T) {
 			w.NoErr(err)
 		},
 	} {
+		if testing.Short() && name != "a transaction is slow" {
+			continue
+		}
 		t.Run(name, func(t *testing.T) {
 			simulate(t, sim.Config{}, func(w *world) {
 				s := w.start()

@@ -24,7 +24,7 @@ import (
 
 // The first run creates the folder, publishes segments and bases, and deletes old files.
 func TestPowerLossBeforeEachOperation(t *testing.T) {
-	stride := int64(15 / cases(15)) // with -short, every seventh operation
+	stride := sized[int64](1, 13)
 	for n, hasEnded := int64(1), false; !hasEnded; n += stride {
 		simulate(t, sim.Config{}, func(w *world) {
 			w.opts.Range, w.opts.DumpEvery, w.opts.Keep = watchedKeys, time.Second, time.Second
@@ -68,7 +68,7 @@ func TestPowerLossBeforeEachOperation(t *testing.T) {
 }
 
 func TestFailedOperationOnlyDelaysTheBackup(t *testing.T) {
-	for _, failing := range []string{"create", "write", "sync", "sync .", "rename", "remove"} {
+	for _, failing := range []string{"create", "write", "sync", "sync .", "rename", "remove"}[sized(0, 4):] {
 		simulate(t, sim.Config{}, func(w *world) {
 			w.opts.Range, w.opts.DumpEvery, w.opts.Keep = watchedKeys, 4*time.Second, time.Second
 			var isBroken atomic.Bool

@@ -24,7 +24,7 @@ import (
 
 var flagSeeds = flag.Int("seeds", 0, "number of seeds of the simulation of backups")
 
-const turmoil = 40 * time.Second
+func turmoil() time.Duration { return sized(40*time.Second, 15*time.Second) }
 
 // The trial's keys lie on both sides of the range that the change feed loses, and inside it.
 var trialKeys = []string{"a", "b\xff\x00", "m", "q\xff", "r", "r1", "r\xff", "s", "s\"\n", "z"}
@@ -86,7 +86,7 @@ func newTrial(sw *simtest.World, opts ...app.ClientOption) *trial {
 	w.segmentSize = []int{maxSegment, 300}[w.Choose(2)]
 	w.watchBuffer = []int{app.DefaultWatchBuffer, 2 << 10}[w.Choose(2)]
 	w.backlogAge = 3 * time.Second
-	return &trial{world: w, end: time.Now().Add(turmoil), writes: map[string]data{}}
+	return &trial{world: w, end: time.Now().Add(turmoil()), writes: map[string]data{}}
 }
 
 func (w *trial) run(collects bool) {
@@ -101,7 +101,7 @@ func (w *trial) run(collects bool) {
 	w.repeat("reader", 4*time.Second, w.takeSnapshot)
 	w.repeat("exporter", 4*time.Second, func(context.Context) { w.exportSome() })
 	w.repeat("disk", 6*time.Second, func(context.Context) { w.disk.setFull(w.Choose(4) == 3) })
-	w.WaitFor(turmoil, 2*time.Minute)
+	w.WaitFor(turmoil(), 2*time.Minute)
 	w.disk.setFull(false)
 
 	healed := w.now()

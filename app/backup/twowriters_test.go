@@ -11,7 +11,7 @@ import (
 )
 
 func TestCopyOfTheFolderStarvesNeitherBackup(t *testing.T) {
-	for _, age := range []time.Duration{0, 7 * time.Second} {
+	for _, age := range []time.Duration{0, 7 * time.Second}[:cases(2)] {
 		simulate(t, sim.Config{GCLife: 10 * time.Second}, func(w *world) {
 			first := w.start()
 			w.catchUp()

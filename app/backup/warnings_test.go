@@ -151,7 +151,7 @@ func TestAlertFiresForEachWarningOfALoss(t *testing.T) {
 				w.copyOnce()
 				require.False(w, fires(w.progress()))
 				warningCauses[warning](w, store)
-				for range 2 { // a restart does not end the alert
+				for range sized(2, 1) { // a restart does not end the alert
 					s := w.start()
 					w.await(2*time.Minute, "warning", func(Progress) bool { return strings.Contains(w.logged(), warning) })
 					time.Sleep(3 * w.opts.Every)
