@@ -53,6 +53,7 @@ func run(ctx context.Context, args []string, s streams) int {
 	t := target{streams: s}
 	root := rootCommand(&t)
 	root.SetArgs(args)
+	t.warnOfRepeatedFlags(root, args)
 	root.SetIn(s.in)
 	root.SetOut(s.out)
 	root.SetErr(s.stderr)

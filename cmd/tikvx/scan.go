@@ -251,3 +251,14 @@ func (s *scanFlags) resumeFlags(last []byte) string {
 	}
 	return b.String() + " --after " + escaping.argument(last)
 }
+
+// resumingFlags returns the flags that a command line may repeat because [scanFlags.resumeFlags] were added to it.
+func resumingFlags(cmd *cobra.Command) []string {
+	if cmd.Name() != "scan" || !cmd.Flags().Changed("after") {
+		return nil
+	}
+	if format, _ := cmd.Flags().GetString("key-format"); notation(format) == asEscaped { // without the flag it is ""
+		return []string{"after", "key-format", "prefix", "from", "to"}
+	}
+	return []string{"after"}
+}

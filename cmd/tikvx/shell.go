@@ -109,6 +109,9 @@ func (s *interpreter) parse(line string, inTxn bool) (st statement, err error) {
 		}
 		return statement{name: "help", job: s.printing(commandHelp(cmd))}, nil
 	}
+	for _, warning := range repeatedFlagWarnings(cmd, words[1:]) {
+		s.warn(warning)
+	}
 	args := cmd.Flags().Args()
 	if err := cmd.ValidateArgs(args); err != nil {
 		return st, err
