@@ -150,7 +150,7 @@ func explainBackup(dir string, err error) error {
 	case errors.Is(err, dump.ErrKind):
 		return usageError(err.Error() + "; " + noRawBackup)
 	case errors.Is(err, backup.ErrKey):
-		return usageError(text("; pass the file that contains the secret key to --identity"))
+		return usageError(text("; pass the file that contains the secret key to --identity, which can be repeated"))
 	case errors.Is(err, backup.ErrEncrypted):
 		return usageError(text("; add --encrypt-to, or choose another prefix"))
 	case errors.Is(err, backup.ErrNoBackup):
@@ -166,14 +166,26 @@ func explainBackup(dir string, err error) error {
 		return usageError(text(`; "tikvx backup status" lists the times that --at accepts`))
 	case errors.Is(err, backup.ErrMismatch):
 		return errors.New(strings.Replace(text(""), "set AcceptMismatch", "add --accept-mismatch", 1))
-	case file.Name == "backup.json":
-		return errors.New(text("; restore it from a copy, or write it again as the manual's dump-format.md shows"))
+	case metadataRemedy(file.Name) != "":
+		return errors.New(text("; " + metadataRemedy(file.Name)))
 	case errors.Is(err, backup.ErrDamaged):
 		return errors.New(text(`; "tikvx backup status --verify" lists the times that can still be restored`))
 	case errors.Is(err, backup.ErrInUse), errors.Is(err, backup.ErrFolderLost):
 		return errors.New(text(""))
 	}
 	return err
+}
+
+// metadataRemedy says how to repair backup.json or the note of a base. It returns "" for any other file.
+func metadataRemedy(name string) string {
+	switch {
+	case name == "backup.json":
+		return "restore it from a copy, or write it again as the manual's dump-format.md shows"
+	case strings.HasPrefix(name, "backup-"):
+		return "replace it with an intact version, or remove it: a running job writes it again, and readers also accept " +
+			"another backup-*.json, or a backup.json written as the manual's dump-format.md shows"
+	}
+	return ""
 }
 
 // formatMoment returns the time of a timestamp, to the millisecond.

@@ -103,32 +103,54 @@ func openStore(cmd *cobra.Command, url string) (*s3store.Store, error) {
 // acceptCopies adds the flag and the help for copies to a command that reads a backup.
 func acceptCopies(cmd *cobra.Command) *cobra.Command {
 	cmd.Long += copyURLHelp
-	cmd.Flags().String("identity", "", "decrypt a backup in a bucket with the secret keys in `FILE`, from age-keygen")
+	cmd.Flags().StringArray("identity", nil,
+		"decrypt a backup in a bucket with the secret keys in `FILE`,\nfrom age-keygen (repeatable)")
 	completeFiles(cmd, "identity")
 	return cmd
 }
 
-// parseIdentity returns the function that decrypts with the keys of --identity, or nil without that flag.
-func parseIdentity(cmd *cobra.Command) (func(io.Reader) (io.Reader, error), error) {
-	flag := cmd.Flags().Lookup("identity")
-	if !flag.Changed {
-		return nil, nil
-	}
-	if strings.Contains(strings.ToUpper(flag.Value.String()), secretKeyPrefix) {
+// readIdentities returns the secret keys in a file. It ignores white space around each line.
+func readIdentities(name string) ([]age.Identity, error) {
+	if strings.Contains(strings.ToUpper(name), secretKeyPrefix) {
 		return nil, usageError("--identity takes the name of a file, not the key itself")
 	}
-	file, err := os.Open(flag.Value.String())
+	file, err := os.Open(name)
 	if err != nil {
 		return nil, usageError("--identity: " + err.Error())
 	}
 	defer file.Close()
 	text, err := io.ReadAll(textfile.NewReader(io.LimitReader(file, maxIdentityFile)))
-	var identities []age.Identity
-	if err == nil {
-		identities, err = age.ParseIdentities(bytes.NewReader(text))
+	var trimmed bytes.Buffer
+	for line := range bytes.Lines(text) {
+		trimmed.Write(bytes.TrimSpace(line))
+		trimmed.WriteByte('\n')
 	}
-	if err != nil {
-		return nil, usageError("--identity must be a file of secret keys from age-keygen, without a passphrase")
+	identities, parseErr := age.ParseIdentities(&trimmed)
+	if err != nil || parseErr != nil {
+		return nil, usageError("--identity must be a file of secret keys from age-keygen, without a passphrase, and " +
+			name + " is not")
+	}
+	return identities, nil
+}
+
+// parseIdentity returns the function that decrypts with the keys of each --identity, or nil without that flag.
+func parseIdentity(cmd *cobra.Command) (func(io.Reader) (io.Reader, error), error) {
+	names, ok := cmd.Flags().Lookup("identity").Value.(listValue)
+	if !ok || len(names.GetSlice()) == 0 {
+		return nil, nil
+	}
+	var identities []age.Identity
+	isRead := map[string]bool{} // a pipe such as /dev/stdin can be read only once
+	for _, name := range names.GetSlice() {
+		if isRead[name] {
+			continue
+		}
+		isRead[name] = true
+		more, err := readIdentities(name)
+		if err != nil {
+			return nil, err
+		}
+		identities = append(identities, more...)
 	}
 	return func(r io.Reader) (io.Reader, error) {
 		plain, err := age.Decrypt(r, identities...)

@@ -36,7 +36,7 @@ func TestBackupCopyResumesAfterAnEmptyObject(t *testing.T) {
 	log, stop := f.start(flags...)
 	require.Eventually(t, func() bool {
 		return strings.Contains(log.String(), "the copy has a gap")
-	}, time.Minute, time.Millisecond)
+	}, time.Minute, 20*time.Millisecond)
 	stop()
 	at := regexp.MustCompile(`(\d+) +ok\n`).FindStringSubmatch(copied.expectBackup(statusBadBackup, "gap: ", "status"))
 	require.Equal(t, f.expectBackup(0, "", "export"), copied.expectBackup(0, "", "export", "--at", at[1]))

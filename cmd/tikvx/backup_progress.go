@@ -34,6 +34,10 @@ func newExportMonitor(t *target, folder fs.FS) *exportMonitor {
 // attach returns the options with the monitor's callbacks.
 func (m *exportMonitor) attach(opts backup.ExportOptions) backup.ExportOptions {
 	opts.OnProgress = m.show
+	opts.OnDamaged = func(file *backup.FileError) {
+		m.clear()
+		m.t.note("warning: %v; the export has used other files instead", file)
+	}
 	opts.Confirm = func(plan backup.ExportPlan) error {
 		m.plan = plan
 		if gap := plan.IgnoredGap; gap.Before != 0 {

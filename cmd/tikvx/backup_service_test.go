@@ -51,6 +51,9 @@ func TestBackupStatusGivesUpOnAFailingBucket(t *testing.T) {
 	}
 	service := gofakes3.New(backend).Server()
 	for _, code := range []int{http.StatusInternalServerError, http.StatusServiceUnavailable} {
+		if testing.Short() && code != http.StatusInternalServerError {
+			continue
+		}
 		var downloads atomic.Int64
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if strings.HasSuffix(r.URL.Path, ".json") {

@@ -75,7 +75,7 @@ func backupStatusCommand(t *target) *cobra.Command {
 				return err
 			}
 			if s.Status, err = backup.Inspect(cmd.Context(), dir, options); errors.Is(err, backup.ErrDamaged) {
-				return backupProblems{err.Error()}
+				return backupProblems{explainBackup(args[0], err).Error()}
 			} else if err != nil {
 				return explainBackup(args[0], err)
 			}
@@ -167,6 +167,12 @@ func (s *backupStatus) note(t *target, keys *keyFlags) {
 	}
 	if s.LastDumpKeys >= 0 && s.url == "" {
 		t.note("the last full snapshot contains %s", formatKeyCount(s.LastDumpKeys, false))
+	}
+	for _, file := range s.Damaged {
+		if remedy := metadataRemedy(file.Name); remedy != "" && !errors.Is(file, backup.ErrStore) {
+			t.note("%v; %s", file, remedy)
+			break
+		}
 	}
 	s.noteExpired(t)
 	for _, gap := range s.Gaps {

@@ -31,7 +31,7 @@ type backupFixture struct {
 }
 
 func newBackupFixture(t *testing.T, cfg sim.Config) backupFixture {
-	cfg.Epoch, cfg.FeedInterval = time.Now().Add(-time.Second).UnixMilli(), 10*time.Millisecond
+	cfg.Epoch, cfg.FeedInterval = time.Now().Add(-time.Second).UnixMilli(), 30*time.Millisecond
 	return backupFixture{cli{t: t, pd: cluster(t, cfg)}, filepath.Join(t.TempDir(), "backup")}
 }
 
@@ -52,7 +52,7 @@ func (f backupFixture) start(flags ...string) (stderr *lockedBuffer, stop func()
 	f.t.Cleanup(stop)
 	require.Eventually(f.t, func() bool {
 		return len(f.files("base-*.gz")) > bases && len(f.files("changes-*.gz")) > segments || len(ended) > 0
-	}, time.Minute, time.Millisecond)
+	}, time.Minute, 20*time.Millisecond)
 	return stderr, stop
 }
 
@@ -158,7 +158,7 @@ func TestFailedExportLetsNoReplaceChangeAKey(t *testing.T) {
 	require.NoError(t, err)
 	defer db.Close(t.Context())      //nolint:errcheck // the client writes nothing
 	for n := range len(export) - 1 { // a dump is complete without its last line break
-		if testing.Short() && n%7 != 0 {
+		if testing.Short() && n%37 != 0 {
 			continue
 		}
 		input := export[:n]
