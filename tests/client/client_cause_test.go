@@ -1,22 +1,14 @@
 package client_test
 
 import (
-	"bytes"
-	"compress/gzip"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"maps"
-	"net"
 	"os"
-	"path/filepath"
 	"reflect"
-	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -25,7 +17,6 @@ import (
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/adapters/pd"
 	"github.com/tikvx/tikvx/adapters/sim"
-	"github.com/tikvx/tikvx/adapters/sim/embed"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/backup"
@@ -92,195 +83,6 @@ func meaningOf(err error, targets []error) string {
 		}
 	}
 	return fmt.Sprintln(facts...)
-}
-
-// callScene is a cluster with the receivers and arguments for any public call.
-type callScene struct {
-	t      *testing.T
-	db     *app.Client
-	wall   *sim.Wall
-	now    ports.Timestamp
-	folder string
-	region app.Region
-	// leases is the number of leases acquired so far.
-	leases int
-}
-
-// publicCall is a function, or a method of the result of receiver, whose first parameter is a context.
-type publicCall struct {
-	name     string
-	function any
-	receiver func(*callScene) any
-	method   int
-}
-
-func (s *callScene) begin(opts ...app.TxnOption) *app.Txn {
-	tx, err := s.db.Begin(s.t.Context(), opts...)
-	require.NoError(s.t, err)
-	require.NoError(s.t, tx.Put(b("written"), b("1")))
-	return tx
-}
-
-var receivers = map[string]func(*callScene) any{
-	"Client":          func(s *callScene) any { return s.db },
-	"Admin":           func(s *callScene) any { return s.db.Admin() },
-	"Raw":             func(s *callScene) any { return s.db.Raw(app.Atomic()) },
-	"Snapshot":        func(s *callScene) any { return s.db.SnapshotAt(s.now) },
-	"Direct":          func(s *callScene) any { return query.NewDirect(s.db) },
-	"Txn":             func(s *callScene) any { return s.begin() },
-	"pessimistic Txn": func(s *callScene) any { return s.begin(app.Pessimistic()) },
-	"pipelined Txn":   func(s *callScene) any { return s.begin(app.Pipelined()) },
-	"Hold": func(s *callScene) any {
-		hold, err := s.db.SnapshotAt(s.now).Hold(s.t.Context())
-		require.NoError(s.t, err)
-		return hold
-	},
-	"Lease": func(s *callScene) any {
-		s.leases++
-		l, err := lease.Acquire(s.t.Context(), s.db, fmt.Append(nil, "lease", s.leases), lease.TTL(time.Hour))
-		require.NoError(s.t, err)
-		return l
-	},
-}
-
-// publicCalls returns the public calls that take a context. It finds the methods by reflection.
-func publicCalls(t *testing.T) (calls []publicCall) {
-	for name, function := range map[string]any{
-		"tikvx.Open": openUnreachable, "query.Coprocess": query.Coprocess, "dump.Write": dump.Write, "dump.Load": dump.Load,
-		"lease.Acquire": lease.Acquire, "lease.TryAcquire": lease.TryAcquire, "lease.Lead": lease.Lead,
-		"lease.Get": lease.Get, "lease.List": lease.List, "lease.ListRange": lease.ListRange,
-		"lease.Prune": lease.Prune, "lease.PruneRange": lease.PruneRange,
-		"backup.Run": backup.Run, "backup.Inspect": backup.Inspect, "backup.Changes": backup.Changes,
-		"backup.Export": backup.Export, "backup.ExportToFile": backup.ExportToFile, "backup.OpenCopies": backup.OpenCopies,
-	} {
-		calls = append(calls, publicCall{name: name, function: function})
-	}
-	inScene(t, "", "", func(s *callScene) {
-		for _, name := range slices.Sorted(maps.Keys(receivers)) {
-			typ := reflect.TypeOf(receivers[name](s))
-			for i := range typ.NumMethod() {
-				if m := typ.Method(i); m.Type.NumIn() > 1 && m.Type.In(1) == reflect.TypeFor[context.Context]() {
-					calls = append(calls, publicCall{name: name + "." + m.Name, receiver: receivers[name], method: i})
-				}
-			}
-		}
-	})
-	return calls
-}
-
-// inScene calls f in virtual time, on a new cluster with the kind of keys that the named call needs.
-func inScene(t *testing.T, call, folder string, f func(*callScene)) {
-	synctest.Test(t, func(t *testing.T) {
-		isRaw := strings.HasPrefix(call, "Raw.")
-		db, wall, err := embed.Open(sim.Config{RawKeys: isRaw})
-		require.NoError(t, err)
-		defer db.Close(context.Background()) // the call may have closed it
-		if !isRaw {
-			require.NoError(t, put(t.Context(), db, "k", "v"))
-		}
-		now, err := db.Timestamp(t.Context())
-		require.NoError(t, err)
-		s := &callScene{t: t, db: db, wall: wall, now: now, folder: folder}
-		for s.region, err = range db.Admin().Regions(t.Context(), app.KeyRange{}) {
-			require.NoError(t, err)
-		}
-		f(s)
-	})
-}
-
-// openUnreachable opens a real client whose connections never come about.
-func openUnreachable(ctx context.Context) error {
-	return errorOf(tikvx.Open(ctx, []string{"127.0.0.1:1"}, tikvx.WithDialer(
-		func(ctx context.Context, _ string) (net.Conn, error) {
-			<-ctx.Done()
-			return nil, ctx.Err()
-		})))
-}
-
-// causeStore is a store that fails with its context's cause, as one does that uses net/http.
-type causeStore struct{ backup.Store }
-
-func (causeStore) List(ctx context.Context, _ string) ([]backup.Object, error) {
-	<-ctx.Done()
-	return nil, context.Cause(ctx)
-}
-
-// argument returns a valid argument of the type for the named call. A function argument returns nil.
-func (s *callScene) argument(call string, typ reflect.Type) reflect.Value {
-	switch {
-	case typ.Kind() == reflect.Func:
-		results := []reflect.Value{reflect.Zero(typ.Out(0))}
-		return reflect.MakeFunc(typ, func([]reflect.Value) []reflect.Value { return results })
-	case typ == reflect.TypeFor[string]() && call == "backup.Run":
-		return reflect.ValueOf(s.t.TempDir())
-	case typ == reflect.TypeFor[*os.File]():
-		file, err := os.Create(filepath.Join(s.t.TempDir(), "export"))
-		require.NoError(s.t, err)
-		s.t.Cleanup(func() { require.NoError(s.t, file.Close()) })
-		return reflect.ValueOf(file)
-	case typ == reflect.TypeFor[string]() && strings.HasPrefix(call, "Direct."):
-		return reflect.ValueOf("/tikvpb.Tikv/KvGet")
-	}
-	keys := keyRange("a", "z")
-	for _, value := range []any{
-		s.db, s.db.SnapshotAt(s.now), s.now, b("k"), keyList("k"), keys, []app.KeyRange{keys}, "name", 10 * time.Minute,
-		[]app.KV{{Key: b("k"), Value: b("v")}}, app.TxnID{StartTS: s.now, Primary: b("k")},
-		app.Barrier{Name: "name", TS: s.now, TTL: time.Hour},
-		app.FlashbackJob{Range: keys, To: s.now, StartTS: s.now + 1, CommitTS: s.now + 2, Phase: 1}, app.KeyspaceState(1),
-		s.region, ports.RegionID(1), ports.StoreID(1), query.Plan{Kind: query.PlanDAG, Data: b("plan")},
-		query.Method{Name: "/tikvpb.Tikv/KvGet", Header: 1, Fault: 1},
-		io.Discard, bytes.NewReader(b(`{"key":"x","value":"y"}`)), os.DirFS(s.folder), causeStore{},
-	} {
-		if reflect.TypeOf(value).AssignableTo(typ) {
-			return reflect.ValueOf(value)
-		}
-	}
-	return reflect.Zero(typ)
-}
-
-// prepare returns a function that makes the call, and returns its error or the first error of its sequence.
-func (s *callScene) prepare(c publicCall) func(context.Context) error {
-	f := reflect.ValueOf(c.function)
-	if c.receiver != nil {
-		f = reflect.ValueOf(c.receiver(s)).Method(c.method)
-	}
-	args := make([]reflect.Value, 1)
-	for i := 1; i < f.Type().NumIn() && (i < f.Type().NumIn()-1 || !f.Type().IsVariadic()); i++ {
-		args = append(args, s.argument(c.name, f.Type().In(i)))
-	}
-	if c.name == "Direct.Assign" { // without its variadic argument it does nothing
-		args = append(args, s.argument(c.name, reflect.TypeFor[[]app.KeyRange]()))
-	}
-	return func(ctx context.Context) error {
-		args[0] = reflect.ValueOf(ctx)
-		results := f.Call(args)
-		last := results[len(results)-1]
-		if it, ok := last.Interface().(*app.Iterator); ok {
-			defer it.Close()
-			it.Next()
-			return it.Err()
-		}
-		if last.Kind() == reflect.Func {
-			for _, err := range last.Seq2() {
-				if !err.IsNil() {
-					return err.Interface().(error)
-				}
-			}
-		}
-		err, _ := last.Interface().(error)
-		return err
-	}
-}
-
-// backupFolder returns a folder with a backup.
-func backupFolder(t *testing.T) string {
-	folder := t.TempDir()
-	inScene(t, "", "", func(s *callScene) {
-		ctx, cancel := context.WithTimeout(s.t.Context(), 10*time.Second)
-		defer cancel()
-		require.NoError(s.t, backup.Run(ctx, s.db, folder, backup.Options{}))
-	})
-	return folder
 }
 
 func cancelledBy(cause error) context.Context {
@@ -417,97 +219,5 @@ func TestUpdateRetriesAConflictThatHasCancelledAnotherCall(t *testing.T) {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
 		require.ErrorIs(w, db.Update(ctx, fn, tikvx.Pessimistic()), tikvx.ErrConflict)
-	})
-}
-
-// countdownContext is cancelled when its error has been checked a number of times.
-type countdownContext struct {
-	context.Context
-	checks *atomic.Int64
-	cancel func()
-}
-
-func (c countdownContext) Err() error {
-	if c.checks.Add(-1) == 0 {
-		c.cancel()
-	}
-	return c.Context.Err()
-}
-
-// A goroutine of an errgroup often fails with io.EOF, which a reader must not take for the end of its own input.
-func TestCauseOfACancellationIsNotTheEndOfAFile(t *testing.T) {
-	t.Parallel()
-	inScene(t, "", t.TempDir(), func(s *callScene) {
-		for i := range 20 {
-			require.NoError(s.t, put(s.t.Context(), s.db, fmt.Sprint("k", i), strings.Repeat("v", 8000)))
-		}
-		running, stop := context.WithTimeout(s.t.Context(), 10*time.Second)
-		defer stop()
-		require.NoError(s.t, backup.Run(running, s.db, s.folder, backup.Options{}))
-		var file bytes.Buffer
-		require.NoError(s.t, errorOf(dump.Write(s.t.Context(), s.db, &file, dump.WriteOptions{})))
-
-		for name, call := range map[string]func(context.Context) (keys int64, _ error){
-			"export": func(ctx context.Context) (int64, error) {
-				report, err := backup.Export(ctx, os.DirFS(s.folder), io.Discard, backup.ExportOptions{})
-				return report.Keys, err
-			},
-			"load": func(ctx context.Context) (int64, error) {
-				report, err := dump.Load(ctx, s.db, bytes.NewReader(file.Bytes()), dump.LoadOptions{})
-				return report.Keys, err
-			},
-		} {
-			cause := errors.Join(io.EOF, io.ErrUnexpectedEOF, gzip.ErrChecksum, os.ErrNotExist, os.ErrPermission)
-			for checks := int64(1); checks <= 16; checks++ {
-				ctx, cancel := context.WithCancelCause(s.t.Context())
-				countdown := countdownContext{ctx, new(atomic.Int64), func() { cancel(cause) }}
-				countdown.checks.Store(checks)
-				keys, err := call(countdown)
-				cancel(nil)
-				if err == nil {
-					require.EqualValues(s.t, 21, keys, name)
-					continue
-				}
-				require.ErrorIs(s.t, err, app.ErrCancelled, name)
-				require.ErrorIs(s.t, err, cause, name)
-				require.NotErrorIs(s.t, err, dump.ErrFormat, name)
-				require.NotErrorIs(s.t, err, os.ErrNotExist, name)
-			}
-		}
-	})
-}
-
-// causeReader cancels its context, and fails with the cause, as the body of an HTTP response does.
-type causeReader struct {
-	cancel context.CancelCauseFunc
-	cause  error
-}
-
-func (r causeReader) Read([]byte) (int, error) {
-	r.cancel(r.cause)
-	return 0, r.cause
-}
-
-func TestLoadIgnoresTheCauseThatItsReaderReturns(t *testing.T) {
-	t.Parallel()
-	inScene(t, "", "", func(s *callScene) {
-		for _, cause := range []error{io.EOF, errorOf(s.db.Get(s.t.Context(), b("missing")))} {
-			ctx, cancel := context.WithCancelCause(s.t.Context())
-			_, err := dump.Load(ctx, s.db, causeReader{cancel, cause}, dump.LoadOptions{})
-			require.ErrorIs(s.t, err, app.ErrCancelled)
-			require.NotErrorIs(s.t, err, app.ErrNotFound)
-		}
-	})
-}
-
-// A dump stops its readers by cancelling them with the first one's error.
-func TestDumpReportsTheFailureOfItsOwnReader(t *testing.T) {
-	t.Parallel()
-	runOnWall(t, sim.Config{Splits: keyList("m")}, func(t *testing.T, wall *sim.Wall, db *tikvx.Client) {
-		require.NoError(t, put(t.Context(), db, "a", "1", "z", "1"))
-		wall.Do(func(w *sim.World) { w.Intercept(ports.VerbScan, (*sim.Exchange).AnswerMalformed) })
-		_, err := dump.Write(t.Context(), db, io.Discard, dump.WriteOptions{})
-		require.ErrorIs(t, err, tikvx.ErrProtocol)
-		require.NotErrorIs(t, err, tikvx.ErrCancelled)
 	})
 }

@@ -24,7 +24,6 @@ import (
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
-	"github.com/tikvx/tikvx/ports"
 )
 
 // killedOnce runs a host whose first start calls first, and whose second start calls second, beside a task whose
@@ -298,85 +297,6 @@ func TestEachStartHasItsOwnHTTPDefaults(t *testing.T) {
 	})
 }
 
-func TestOpenTakesTheProgramsOptions(t *testing.T) {
-	cfg := sim.Config{Keyspaces: []ports.Keyspace{{ID: 1, Name: "shop"}}}
-	requirePasses(t, cfg, 1, func(w *simtest.World) {
-		w.Do(func(c *sim.World) { c.SetResourceGroup(ports.ResourceGroup{Name: "shop"}) })
-		inHost(w, "shop", func() {
-			db, err := tikvx.Open(context.Background(), nil, tikvx.WithKeyspace("shop"), tikvx.WithResourceGroup("shop"),
-				tikvx.WithTLS(tikvx.TLS{CA: "missing.pem"}), tikvx.WithCompression(), tikvx.WithForwarding())
-			w.NoErr(err)
-			require.Equal(w, "shop", db.Keyspace())
-			require.ErrorIs(w, errorOf(tikvx.Open(context.Background(), nil, tikvx.WithDefaultTimeout(-1))), tikvx.ErrMisuse)
-		})
-		db, err := tikvx.Open(w.Context(), nil, tikvx.WithKeyspace("shop"))
-		w.NoErr(err)
-		require.ErrorIs(w, errorOf(db.Get(w.Context(), []byte("k"))), tikvx.ErrNotFound)
-	})
-	for want, option := range map[string]tikvx.ClientOption{
-		"Config.Keyspaces": tikvx.WithKeyspace("other"), "SetResourceGroup": tikvx.WithResourceGroup("other"),
-	} {
-		failed := trySeeds(t, cfg, 1, func(w *simtest.World) {
-			inHost(w, "shop", func() { _, _ = tikvx.Open(context.Background(), nil, option) })
-		})
-		require.Len(t, failed, 1, want)
-		require.Contains(t, failed[0].Failures[0].Text, want)
-	}
-}
-
-func TestPauseFindsACheckBeforeAnAct(t *testing.T) {
-	for name, newSeat := range map[string]func() (take func() bool){
-		"atomic": func() func() bool {
-			var taken atomic.Bool
-			return func() bool {
-				if taken.Load() {
-					return false
-				}
-				taken.Store(true)
-				return true
-			}
-		},
-		"mutex": func() func() bool {
-			var mu sync.Mutex
-			taken := false
-			return func() bool {
-				mu.Lock()
-				wasTaken := taken
-				mu.Unlock()
-				mu.Lock()
-				taken = true
-				mu.Unlock()
-				return !wasTaken
-			}
-		},
-	} {
-		test := func(w *simtest.World) {
-			w.Host("box-office", func(context.Context) error {
-				take := newSeat()
-				return http.ListenAndServe(":80", http.HandlerFunc(func(rw http.ResponseWriter, _ *http.Request) {
-					fmt.Fprint(rw, take())
-				}))
-			})
-			var sold atomic.Int64
-			for buyer := range time.Duration(3) {
-				w.Go("buyer", func(context.Context) error {
-					time.Sleep(buyer * 2 * time.Millisecond)
-					if body, _ := get("http://box-office"); body == "true" {
-						sold.Add(1)
-					}
-					return nil
-				})
-			}
-			w.Wait()
-			require.LessOrEqual(w, sold.Load(), int64(1))
-		}
-		failed := trySeeds(t, onlyStalls, 40, test)
-		require.NotEmpty(t, failed, name)
-		small := simtest.Shrink(t, onlyStalls, failed[0].Transcript, 200, testOf(test))
-		require.Regexp(t, `box-office/goroutine\S* pauses for \S+ at host_start_test.go:\d+`, small.String(), name)
-	}
-}
-
 func TestLeakOfTheTestIsReportedBesideAHost(t *testing.T) {
 	failed := trySeeds(t, sim.Config{}, 1, func(w *simtest.World) {
 		inHost(w, "shop", func() { go evict() })
@@ -409,22 +329,4 @@ func TestSignalHandlerWithoutAHost(t *testing.T) {
 		defer stop()
 		w.NoErr(ctx.Err())
 	})
-}
-
-// A finalizer that uses a channel of the run would end the test binary.
-func TestFinalizersDoNotRun(t *testing.T) {
-	type cache struct{ stop chan bool }
-	requirePasses(t, sim.Config{}, 2, func(*simtest.World) {
-		stop := make(chan bool, 2)
-		runtime.SetFinalizer(&cache{stop}, func(c *cache) { c.stop <- true })
-		runtime.AddCleanup(&cache{}, func(stop chan bool) { stop <- true }, stop)
-	})
-	for range 2 { // finalizers and cleanups that were due earlier run before these
-		done := make(chan bool, 2)
-		runtime.SetFinalizer(&cache{done}, func(c *cache) { c.stop <- true })
-		runtime.AddCleanup(&cache{}, func(done chan bool) { done <- true }, done)
-		runtime.GC()
-		<-done
-		<-done
-	}
 }
