@@ -3,7 +3,7 @@ SHELL       := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 MAKEFLAGS   += --no-print-directory
 .DEFAULT_GOAL := help
-.PHONY: help demo test short-plain short-waiting test-long long-plain long-raced
+.PHONY: help demo test short-plain short-raced short-waiting test-long long-plain long-raced long-simulator
 .PHONY: props compat sim recovery planted protocols large explore replay lists mutants conform pages picture
 .PHONY: clients dropin both cluster rig bench allocs cover dashboard alerts docs lint fuzz ci nightly
 .PHONY: overlay oldest-go newest-go release try-release
@@ -43,7 +43,9 @@ SERIAL     = $(filter-out %/serve,$(call below,ports core app/backup app/lease a
              $(addprefix tests/,arch client conform coretest days judge mutants parity planted simrun watchmodel) \
              $(addprefix tests/tools/,cover platforms rootpage)))
 # The slowest packages start first, so that no core is idle at the end.
-SLOWEST    = ./tests/client ./tests/simrun/run
+SLOWEST       = ./tests/client ./tests/simrun/run
+SLOWEST_RACED = ./cmd/tikvx ./app/dump ./examples/guide ./tests/ranges/calls
+
 # The WAITING packages mostly wait for sockets and timers, as the CONCURRENT ones do. test runs them beside the others.
 WAITING    = $(ROOT)/cmd/tikvx $(ROOT)/adapters/sim/serve $(ROOT)
 
@@ -51,6 +53,9 @@ comma    := ,
 space    := $(subst ,, )
 # Compiler, linker and tests allocate much and keep little.
 GOTEST   := GOGC=$${GOGC:-300} go test -vet=off
+# By default the race detector clears its records of a large allocation with mmap, and the page faults then cost more
+# than overwriting them.
+RACETEST := GORACE="clear_shadow_mmap_threshold=67108864 $${GORACE:-}" $(GOTEST) -race
 
 # The properties draw the same cases in every run, so that a failure comes from the change under test. RAPID_SEED=0 draws
 # new cases, as the nightly run does.
@@ -60,19 +65,21 @@ test:        ## run go vet and the tests, with few seeds (-short); they need no 
 	@echo "test: compiling and go vet, which take several minutes the first time"
 	@go vet ./...
 	@echo "test: $(words $(PACKAGES)) packages, $(words $(CONCURRENT)) of them with the race detector"
-	@$(MAKE) -j 2 short-plain short-waiting
+	@$(MAKE) -j 3 short-plain short-raced short-waiting
 	@echo "test: ok packages=$(words $(PACKAGES))"
 
 short-plain:
 	@$(GOTEST) -short $(SLOWEST) $(filter-out $(CONCURRENT) $(WAITING),$(PACKAGES))
 
+short-raced:
+	@$(RACETEST) -short $(CONCURRENT)
+
 short-waiting:
-	@$(GOTEST) -short -race $(CONCURRENT)
 	@$(GOTEST) -short $(WAITING)
 	@go -C tests/workload test ./...
 
 test-long:   ## run the same tests with all their seeds and data, and more of them with the race detector
-	@$(MAKE) -j 2 long-plain long-raced
+	@$(MAKE) -j 3 long-plain long-raced long-simulator
 	@echo "test-long: ok packages=$(words $(PACKAGES))"
 
 # Three packages are tested in both ways. adapters/dial makes raw system calls only without the race detector; the walls
@@ -80,13 +87,15 @@ test-long:   ## run the same tests with all their seeds and data, and more of th
 long-plain:
 	@$(GOTEST) $(SLOWEST) $(SERIAL) ./adapters/dial
 
+long-raced:
+	@$(RACETEST) $(SLOWEST_RACED) $(filter-out $(SERIAL),$(PACKAGES))
+
 # The searches of simtest take nine times as long with the race detector, so only RACE_SEARCHES=1 includes them.
 SEARCHES = $(shell grep -ho '^func Test\w*' adapters/sim/simtest/{exhaust,passes,stepper,thorough}*_test.go | cut -c 6- | paste -sd '|' -)
 
-long-raced:
-	@$(GOTEST) -race $(filter-out $(SERIAL),$(PACKAGES))
-	@$(GOTEST) -race $(if $(RACE_SEARCHES),,-skip '^($(SEARCHES))$$') ./adapters/sim/simtest
-	@$(GOTEST) -race -run '^TestWall' ./adapters/sim
+long-simulator:
+	@$(RACETEST) $(if $(RACE_SEARCHES),,-skip '^($(SEARCHES))$$') ./adapters/sim/simtest
+	@$(RACETEST) -run '^TestWall' ./adapters/sim
 
 props:       ## compare random API calls with a model; CHECKS=20000 cases, SEED=7 repeats a run
 	@go test -count=1 -timeout 0 -run '^Test(Transactions|Locks|Raw|Concurrent(Serializable)?|Pairs|RecipesMakeProgress)$$' ./proptest \
