@@ -4,8 +4,7 @@ run_name=
 selected=()
 summary=()
 failures=()
-background_target=
-background_pid=
+background_steps=() # indexed by process ID
 
 # begin NAME [TARGET…] starts a run. If targets are given, only their steps run.
 begin() {
@@ -37,26 +36,27 @@ step() {
   record "$result" $((SECONDS - began)) "$*"
 }
 
-# background_step TARGET starts a step at the lowest priority, so that it uses the cores while later steps wait.
-# finish waits for it and prints its output.
+# background_step TARGET [SETTING…] starts a step at the lowest priority, so that it uses the cores while later steps
+# wait. finish waits for it and prints its output.
 background_step() {
   is_selected "$1" || return 0
-  background_target=$1
   (
     began=$SECONDS result=ok
-    nice -n 19 make "$1" >"out/$1.log" 2>&1 || result=FAILED
+    nice -n 19 make "$@" >"out/$1.log" 2>&1 || result=FAILED
     echo "$result $((SECONDS - began))" >"out/$1.result"
   ) &
-  background_pid=$!
+  background_steps[$!]=$*
 }
 
-finish_background_step() {
-  [[ -n $background_target ]] || return 0
-  local result=FAILED seconds=0
-  wait "$background_pid" && read -r result seconds <"out/$background_target.result"
-  printf '== make %s\n' "$background_target"
-  cat "out/$background_target.log"
-  record "$result" "$seconds" "$background_target (in the background)"
+finish_background_steps() {
+  local pid
+  for pid in "${!background_steps[@]}"; do
+    local step=${background_steps[pid]} result=FAILED seconds=0
+    wait "$pid" && read -r result seconds <"out/${step%% *}.result"
+    printf '== make %s\n' "$step"
+    cat "out/${step%% *}.log"
+    record "$result" "$seconds" "$step (in the background)"
+  done
 }
 
 # record RESULT SECONDS STEP
@@ -68,7 +68,7 @@ record() {
 
 # finish prints the time of each step, and then one line with the result.
 finish() {
-  finish_background_step
+  finish_background_steps
   printf '== summary\n'
   printf '%s\n' "${summary[@]}"
   if ((${#failures[@]} > 0)); then
