@@ -137,6 +137,10 @@ func TestRequestOnAReplacedConnectionStillEnds(t *testing.T) {
 // A proxy limits the age of its connections. Every lane is replaced again and again, on forwarded paths too.
 func TestConnectionsOfLimitedAgeFailNoRequest(t *testing.T) {
 	age := keepalive.ServerParameters{MaxConnectionAge: time.Second, MaxConnectionAgeGrace: 500 * time.Millisecond}
+	rounds := 20
+	if testing.Short() {
+		rounds = 12 // two ages
+	}
 	for name, forwarded := range map[string]bool{"direct": false, "forwarded": true} {
 		t.Run(name, func(t *testing.T) {
 			withLanes(t, grpc.Config{}, func(t *testing.T, r *laneRig) {
@@ -144,7 +148,7 @@ func TestConnectionsOfLimitedAgeFailNoRequest(t *testing.T) {
 				if forwarded {
 					hdr.Via = r.store.endpoint()
 				}
-				for range 20 {
+				for range rounds {
 					r.store.hang()
 					box := make(porttest.Mailbox, 300) // more than one lane takes
 					for range cap(box) {

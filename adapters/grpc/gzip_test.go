@@ -2,6 +2,7 @@ package grpc_test
 
 import (
 	"bytes"
+	"compress/gzip"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -20,7 +21,9 @@ import (
 // alwaysCompress makes a server compress its responses whatever the client offers, as TiKV 8.5.0 to 8.5.2 can.
 func alwaysCompress() rpc.ServerOption {
 	//lint:ignore SA1019 the replacement registers gzip for the whole process
-	return rpc.RPCCompressor(rpc.NewGZIPCompressor())
+	compressor, _ := rpc.NewGZIPCompressorWithLevel(gzip.BestSpeed) // it fails only for an invalid level
+	//lint:ignore SA1019 likewise
+	return rpc.RPCCompressor(compressor)
 }
 
 func TestGzipIsAcceptedWithoutBeingOffered(t *testing.T) {

@@ -76,7 +76,11 @@ func (q *quorum) failOver(election, startup time.Duration) {
 
 // The elections fall into every phase of the client's timeouts and backoffs.
 func TestTimestampsResumeWithinASecondAfterAHungLeader(t *testing.T) {
-	for i := range 24 {
+	step := 1
+	if testing.Short() {
+		step = 5 // five cases, with every size, proxy setting and startup time
+	}
+	for i := 0; i < 24; i += step {
 		proxy, size := i%2 == 0, 2+i/2%2
 		election, startup := 1100*time.Millisecond+time.Duration(i)*610*time.Millisecond, time.Duration(i%3)*2*time.Second
 		t.Run(fmt.Sprint(size, " members, proxy ", proxy, ", ", election, "+", startup), func(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"math/rand/v2"
 	"testing"
 	"time"
 
@@ -15,15 +16,20 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// schedule is one interleaving, as a list of choices. Choices beyond the end of the list are 0.
+// schedule is one interleaving, as a list of choices. Choices beyond the end of the list are drawn from random, or are
+// 0 if it is nil.
 type schedule struct {
 	decisions, options []int
 	at                 int
+	random             *rand.Rand
 }
 
 func (s *schedule) choose(n int) int {
 	if s.at == len(s.decisions) {
 		s.decisions, s.options = append(s.decisions, 0), append(s.options, 0)
+		if s.random != nil {
+			s.decisions[s.at] = s.random.IntN(n)
+		}
 	}
 	s.options[s.at] = n
 	s.at++
@@ -40,6 +46,21 @@ func (s *schedule) next() bool {
 		}
 	}
 	return false
+}
+
+// allSchedules yields every schedule, or 500 random ones with the flag -short. The caller runs each before the next.
+func allSchedules(yield func(*schedule) bool) {
+	if testing.Short() {
+		random := rand.New(rand.NewPCG(1, 1))
+		for range 500 {
+			if !yield(&schedule{random: random}) {
+				return
+			}
+		}
+		return
+	}
+	for s := new(schedule); yield(s) && s.next(); {
+	}
 }
 
 // scheduler runs one operation under one schedule. The caller, the loop and Close are coroutines. They yield inside
@@ -174,9 +195,8 @@ func TestHandOverIsSafeInAllInterleavings(t *testing.T) {
 		cancel, close bool
 	}{{"replies", false, false}, {"cancel", true, false}, {"close", false, true}} {
 		t.Run(tc.name, func(t *testing.T) {
-			s := &schedule{}
 			runs := 0
-			for more := true; more; more = s.next() {
+			for s := range allSchedules {
 				interleave(t, s, tc.cancel, tc.close)
 				if runs++; t.Failed() {
 					t.Fatalf("schedule %v", s.decisions)

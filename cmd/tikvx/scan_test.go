@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/adapters/sim"
 )
 
@@ -20,6 +21,10 @@ func TestScanResumesAfterLimit(t *testing.T) {
 	for _, k := range keys {
 		u.expect("", "put", k, "v")
 	}
+	limits := []int{1, 2, 3, 100}
+	if testing.Short() {
+		limits = []int{2}
+	}
 	for _, c := range []struct {
 		args string
 		want []string
@@ -28,7 +33,7 @@ func TestScanResumesAfterLimit(t *testing.T) {
 		{"--prefix b --reverse", reversed(keys[1:8])}, {"--key-format hex --from 62", keys[1:]},
 		{"--key-format escaped --to c", keys[:8]},
 	} {
-		for _, limit := range []int{1, 2, 3, 100} {
+		for _, limit := range limits {
 			require.Equal(t, c.want, scanAllPages(t, u.pd, c.args, limit), "%s, %d a time", c.args, limit)
 		}
 	}
@@ -78,12 +83,19 @@ func reversed(keys []string) []string {
 
 func TestScanEverything(t *testing.T) {
 	u := cli{t: t, pd: cluster(t, sim.Config{})}
+	db, err := tikvx.Open(t.Context(), []string{u.pd})
+	require.NoError(t, err)
+	defer func() { require.NoError(t, db.Close(t.Context())) }()
+	tx, err := db.Begin(t.Context())
+	require.NoError(t, err)
 	var all strings.Builder
 	for i := range 101 {
 		key := fmt.Sprintf("%03d", i)
-		u.expect("", "put", key, "v")
+		require.NoError(t, tx.Put([]byte(key), []byte("v")))
 		all.WriteString(key + "\n")
 	}
+	_, err = tx.Commit(t.Context())
+	require.NoError(t, err)
 	u.expect(all.String(), "scan", "--all", "--keys-only")
 	status, out, stderr := call(t, "scan", "--keys-only", "--pd", u.pd)
 	require.Zero(t, status)

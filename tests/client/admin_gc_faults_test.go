@@ -221,6 +221,7 @@ func TestBarrierChangeWithLostReplyIsUnknown(t *testing.T) {
 // Once ServeGC has started, only its caller can stop it. ServeGC does not flood a PD that rejects its requests.
 func TestServeGCSurvivesPDErrors(t *testing.T) {
 	t.Parallel()
+	outage := sized(10*time.Hour, 150*time.Minute)
 	for name, inject := range map[string]func(*sim.PDExchange, *ports.AdminReply){
 		"denied":  func(x *sim.PDExchange, _ *ports.AdminReply) { x.Fail(ports.CauseRejected) },
 		"refused": func(_ *sim.PDExchange, r *ports.AdminReply) { *r = ports.AdminReply{Refusal: ports.AdminRefusedOther} },
@@ -236,14 +237,14 @@ func TestServeGCSurvivesPDErrors(t *testing.T) {
 						inject(x, reply)
 					}
 				})
-				w.After(w.Now().Add(2*time.Hour), func() { failing = true })
-				w.After(w.Now().Add(12*time.Hour), func() { failing = false })
-				ctx, cancel := embed.Context(w, 24*time.Hour)
+				w.After(w.Now().Add(outage/5), func() { failing = true })
+				w.After(w.Now().Add(outage/5+outage), func() { failing = false })
+				ctx, cancel := embed.Context(w, 2*(outage/5+outage))
 				defer cancel()
 				err := db.Admin().ServeGC(ctx, 10*time.Minute)
 				require.ErrorIs(t, err, context.DeadlineExceeded)
 				require.Less(t, safePointAge(w), time.Hour)
-				require.Less(t, requests, 10*60*6)
+				require.Less(t, requests, int(outage/(10*time.Second)))
 			})
 		})
 	}
@@ -280,7 +281,7 @@ func TestServeGCAdvancesInShortLivedProcesses(t *testing.T) {
 	defer w.Close()
 	ended := false
 	w.Go("service", func(*sim.Task) {
-		for i := range 5 {
+		for i := range sized(5, 3) {
 			db, _, err := embed.Tasks(w, fmt.Sprint("service", i), uint64(i))
 			require.NoError(t, err)
 			ctx, cancel := embed.Context(w, 24*time.Hour)

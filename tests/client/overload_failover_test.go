@@ -47,10 +47,11 @@ func TestLargeOverloadSurvivesAFailover(t *testing.T) {
 			sizes = append(sizes, overloadSize{2000, 1, 5 * time.Second, 2}, overloadSize{2000, 10, 5 * time.Second, 2},
 				overloadSize{2000, 1, 200 * time.Millisecond, 2})
 		}
-		for _, fault := range []struct {
+		faults := []struct {
 			name string
 			fail func(*sim.World, ports.StoreID)
-		}{{"crash", (*sim.World).Crash}, {"hang", (*sim.World).Hang}} {
+		}{{"crash", (*sim.World).Crash}, {"hang", (*sim.World).Hang}}
+		for _, fault := range sized(faults, faults[:1]) {
 			for _, size := range sizes {
 				t.Run(fmt.Sprint(fault.name, size), func(t *testing.T) {
 					s := newFailingCluster(t, capacityOf(size.perSecond, size.queue), fault.fail, 10)
@@ -77,6 +78,7 @@ func TestLargeOverloadSurvivesAFailover(t *testing.T) {
 
 // A latency that varies is no queue. It must not create a lasting window, nor slow down the rollbacks.
 func TestLargeOverloadIsNotAssumedAfterAFailoverWithVaryingLatency(t *testing.T) {
+	end := sized(25.0, 14.0)
 	inBothModes(t, func(t *testing.T, mode ...app.ClientOption) {
 		for seed := range uint64(len(overloadSizes())) {
 			s := newFailingCluster(t, sim.Capacity{}, (*sim.World).Crash, 6)
@@ -84,9 +86,9 @@ func TestLargeOverloadIsNotAssumedAfterAFailoverWithVaryingLatency(t *testing.T)
 			s.w.Intercept(ports.VerbNone, func(x *sim.Exchange) {
 				x.Delay(time.Duration(20+random.IntN(380)) * time.Millisecond)
 			})
-			l := s.load(s.clients("c", 1, mode...), loadWriteTwo).offer(400, 1, 25)
+			l := s.load(s.clients("c", 1, mode...), loadWriteTwo).offer(400, 1, end)
 			s.finish()
-			require.Greater(t, l.goodput(8, 25), 380.0, "seed %d", seed)
+			require.Greater(t, l.goodput(8, end), 380.0, "seed %d", seed)
 			l.checkAbortsLeftNoLocks()
 		}
 	})
@@ -99,12 +101,13 @@ func TestLargeOverloadSparesPessimisticTransactions(t *testing.T) {
 		factors = append(factors, 0.5, 1.5, 3)
 	}
 	inBothModes(t, func(t *testing.T, mode ...app.ClientOption) {
-		for name, fail := range map[string]func(*sim.World, ports.StoreID){
+		faults := map[string]func(*sim.World, ports.StoreID){
 			"no failure": func(*sim.World, ports.StoreID) {}, "crash": (*sim.World).Crash, "hang": (*sim.World).Hang,
-		} {
+		}
+		for _, name := range sized([]string{"no failure", "crash", "hang"}, []string{"hang"}) {
 			for _, factor := range factors {
 				goodput := func(opts ...app.ClientOption) float64 {
-					s := newFailingCluster(t, capacityOf(120, 5*time.Second), fail, 6)
+					s := newFailingCluster(t, capacityOf(120, 5*time.Second), faults[name], 6)
 					l := s.load(s.clients("c", 1, append(opts, mode...)...), loadLockAndWrite).offer(80*factor, 0, 16)
 					s.finish()
 					return l.goodput(0, 17)

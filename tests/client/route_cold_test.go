@@ -68,7 +68,7 @@ func (c *spreadCluster) coldCalls(ctx context.Context, db *app.Client) map[strin
 }
 
 // Each kind of call makes up half of one load, and the other half is drawn from all kinds. If the region lookups of a
-// kind joined no batch, they would queue beyond the deadline.
+// kind joined no batch, they would queue beyond the deadline. A short run has the loads of every third kind.
 func TestLargeColdClientServesEveryKindOfCall(t *testing.T) {
 	t.Parallel()
 	const rate = 4000
@@ -76,7 +76,8 @@ func TestLargeColdClientServesEveryKindOfCall(t *testing.T) {
 		c := newSpreadCluster(t, sim.Config{}, atScale(1_000_000, 30_000))
 		c.raw = raw
 		kinds := slices.Sorted(maps.Keys(c.coldCalls(t.Context(), c.open("kinds"))))
-		for _, main := range kinds {
+		for group := range slices.Chunk(kinds, sized(1, 3)) {
+			main := group[0]
 			db, calls := c.open(main), atScale(4000, 400)
 			failures := map[string]error{}
 			var tasks []*sim.Task

@@ -439,7 +439,7 @@ func TestGetForUpdateDetectsAConcurrentWrite(t *testing.T) {
 	ctx, key := context.Background(), []byte("key")
 	defer func() { require.NoError(t, db.Close(ctx)) }()
 
-	for range 30 {
+	for range sized(30, 10) {
 		tx, err := db.Begin(ctx)
 		require.NoError(t, err)
 		require.NoError(t, tx.Put(key, key))

@@ -90,6 +90,9 @@ func isGeneralTest(t *testing.T, folder, test string) (found, draws bool) {
 					if s, ok := n.(*ast.CompositeLit); ok && fmt.Sprint(s.Type) == "schedule" {
 						draws = true
 					}
+					if s, ok := n.(*ast.RangeStmt); ok && fmt.Sprint(s.X) == "allSchedules" {
+						draws = true
+					}
 					if s, ok := n.(*ast.CallExpr); ok && fmt.Sprint(s.Fun) == "allMessages" {
 						draws = true
 					}

@@ -17,9 +17,14 @@ import (
 	"github.com/tikvx/tikvx/tests/support/statecount"
 )
 
-// maxTestStates is the size of the largest committed configuration that the tests search. `make explore` searches all
-// committed configurations.
-const maxTestStates = 5_000
+// maxTestStates returns the size of the largest committed configuration that the tests search. `make explore` searches
+// all committed configurations.
+func maxTestStates() int {
+	if testing.Short() {
+		return 1_500
+	}
+	return 5_000
+}
 
 // searchResult is the result of searching a committed configuration.
 type searchResult struct {
@@ -35,7 +40,7 @@ var searched = sync.OnceValues(func() (*ledger.Table, []searchResult) {
 	}
 	var list []searchResult
 	for _, c := range Configurations(true) {
-		if table.States(c.Name) <= maxTestStates {
+		if table.States(c.Name) <= maxTestStates() {
 			list = append(list, searchResult{c.Name, New(c).Run()})
 		}
 	}

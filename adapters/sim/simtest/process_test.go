@@ -131,7 +131,11 @@ func TestProcessClosesItsClientWhenItReturns(t *testing.T) {
 func TestKillOfSeveralWorkersRepeats(t *testing.T) {
 	out := &fakeReporter{}
 	cfg := sim.Config{Faults: sim.FaultsOf(sim.FaultKill)}
-	newTestSession(t, out, cfg, settings{seeds: 20, check: true}, "none", func(w *World, _ *app.Client) {
+	chosen := settings{seeds: 20, check: true}
+	if testing.Short() {
+		chosen.seeds = 8
+	}
+	newTestSession(t, out, cfg, chosen, "none", func(w *World, _ *app.Client) {
 		w.Process("ada", func(ctx context.Context, db *app.Client) error {
 			var wg sync.WaitGroup
 			for i := range 3 {

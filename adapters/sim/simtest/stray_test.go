@@ -32,7 +32,11 @@ func TestOwnGoroutinesRepeat(t *testing.T) {
 		})
 		w.Wait()
 	}
-	for seed := range uint64(20) {
+	seeds := uint64(20)
+	if testing.Short() {
+		seeds = 5
+	}
+	for seed := range seeds {
 		_, where, differs := runTwice(func() *Result { return Try(t, sim.Config{Faults: sim.AllFaults}, seed, test) })
 		require.False(t, differs, "seed %d: %s", seed, where)
 	}

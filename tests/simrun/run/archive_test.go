@@ -9,7 +9,8 @@ import (
 // TestGCDuringWorkloadsLosesNoData runs GC during the transactional workloads.
 func TestGCDuringWorkloadsLosesNoData(t *testing.T) {
 	met, locks := map[string]bool{}, uint64(0)
-	for seed := uint64(workloadGCSeeds - 1); seed < sized[uint64](14, 3)*workloadGCSeeds; seed += workloadGCSeeds {
+	first, last := sized[uint64](1, 2), sized[uint64](14, 3)
+	for seed := first*workloadGCSeeds - 1; seed < last*workloadGCSeeds; seed += workloadGCSeeds {
 		r := Seed(seed, nil)
 		require.Empty(t, r.Wrong, "seed %d", seed)
 		if r.Marks[MarkCollected] > 0 {

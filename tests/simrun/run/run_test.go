@@ -55,11 +55,7 @@ func TestHashes(t *testing.T) {
 
 // TestRunsAreDeterministic runs seeds of different workloads twice.
 func TestRunsAreDeterministic(t *testing.T) {
-	last := uint64(107)
-	if testing.Short() {
-		last = 102
-	}
-	for seed := uint64(101); seed <= last; seed++ {
+	for _, seed := range fewer(2, 103, 104, 101, 102, 105, 106, 107) {
 		require.Empty(t, run.Twice(seed), "seed %d", seed)
 	}
 }
@@ -82,8 +78,12 @@ func TestRunsReportCoverage(t *testing.T) {
 // and that the trace is the same every time.
 func TestTraceChangesNothing(t *testing.T) {
 	var first, second bytes.Buffer
-	a, b := run.Seed(3, &first), run.Seed(3, &second)
-	require.Equal(t, firstRuns()[2].Hash, a.Hash)
+	seed := uint64(3)
+	if testing.Short() {
+		seed = 1 // its run has a quarter of the events
+	}
+	a, b := run.Seed(seed, &first), run.Seed(seed, &second)
+	require.Equal(t, firstRuns()[seed-1].Hash, a.Hash)
 	require.Equal(t, a.Hash, b.Hash)
 	require.NotZero(t, first.Len())
 	require.Equal(t, first.String(), second.String())
@@ -93,7 +93,7 @@ func TestTraceChangesNothing(t *testing.T) {
 // faults, and runs in which no step may fail.
 func TestSeedsOfBulk(t *testing.T) {
 	flushed := uint64(0)
-	for _, seed := range []uint64{23, 46, 115, 184, 207} {
+	for _, seed := range fewer(3, 23, 115, 184, 46, 207) {
 		r := run.Seed(seed, nil)
 		require.Equal(t, "bulk", r.Workload)
 		require.Empty(t, r.Wrong, "seed %d", seed)

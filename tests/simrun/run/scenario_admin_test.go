@@ -15,7 +15,7 @@ func TestAdminJobsLoseNoData(t *testing.T) {
 	var done [load.NumAdminJobs]int
 	rounds, held, waits := 0, 0, 0
 	// The rarest job occurs in a third of the seeds, so further seeds run until it has.
-	for seed := uint64(0); seed < 6 || seed < 30 && slices.Contains(done[:], 0); seed++ {
+	for seed := uint64(0); seed < sized[uint64](6, 2) || seed < 30 && slices.Contains(done[:], 0); seed++ {
 		r := runAdminScenario(adminSeeds*seed+5, nil)
 		require.Empty(t, r.violations, "seed %d", seed)
 		for job, n := range r.done {

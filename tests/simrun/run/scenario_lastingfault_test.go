@@ -32,6 +32,9 @@ func TestLastingFaultsDoNotGrowHeap(t *testing.T) {
 				runtime.ReadMemStats(&m)
 				heap = append(heap, int64(m.HeapAlloc))
 			}
+			if len(heap) == 2 && testing.Short() {
+				r.duration = 0 // the callers stop
+			}
 		}
 		require.Empty(t, r.run(1, nil).violations)
 		require.Len(t, heap, 2, b)
