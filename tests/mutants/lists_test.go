@@ -87,9 +87,6 @@ func isGeneralTest(t *testing.T, folder, test string) (found, draws bool) {
 			if fn, ok := decl.(*ast.FuncDecl); ok && fn.Name.Name == test {
 				found = true
 				ast.Inspect(fn, func(n ast.Node) bool {
-					if s, ok := n.(*ast.CompositeLit); ok && fmt.Sprint(s.Type) == "schedule" {
-						draws = true
-					}
 					if s, ok := n.(*ast.RangeStmt); ok && fmt.Sprint(s.X) == "allSchedules" {
 						draws = true
 					}
