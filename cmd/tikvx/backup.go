@@ -153,6 +153,10 @@ func explainBackup(dir string, err error) error {
 		return usageError(text("; pass the file that contains the secret key to --identity, which can be repeated"))
 	case errors.Is(err, backup.ErrEncrypted):
 		return usageError(text("; add --encrypt-to, or choose another prefix"))
+	case errors.Is(err, backup.ErrNoBackup) && !s3store.IsURL(dir) && containsBase(os.DirFS(dir)):
+		return usageError(text("; " + identityRemedy))
+	case errors.Is(err, backup.ErrNoBackup) && s3store.IsURL(dir):
+		return usageError(text("; " + lastNoteRemedy))
 	case errors.Is(err, backup.ErrNoBackup):
 		return usageError(text(""))
 	case errors.Is(err, backup.ErrOtherSource):
@@ -176,14 +180,27 @@ func explainBackup(dir string, err error) error {
 	return err
 }
 
+// The remedies for a missing or damaged backup.json, and for a copy without notes. A bucket has no backup.json from
+// which to restore that of the folder, but a note has all its members.
+const (
+	identityRemedy = "copy the newest backup-*.json to backup.json, or write it again as the manual's dump-format.md shows"
+	lastNoteRemedy = "if the job is gone and no other backup-*.json is left, write a backup.json as the manual's " +
+		"dump-format.md shows"
+)
+
+// containsBase reports whether a folder or a copy has a base, so that repairing its metadata is worthwhile.
+func containsBase(dir fs.FS) bool {
+	bases, _ := fs.Glob(dir, "base-*.jsonl.gz") // the pattern is valid
+	return len(bases) > 0
+}
+
 // metadataRemedy says how to repair backup.json or the note of a base. It returns "" for any other file.
 func metadataRemedy(name string) string {
 	switch {
 	case name == "backup.json":
-		return "restore it from a copy, or write it again as the manual's dump-format.md shows"
+		return identityRemedy
 	case strings.HasPrefix(name, "backup-"):
-		return "replace it with an intact version, or remove it: a running job writes it again, and readers also accept " +
-			"another backup-*.json, or a backup.json written as the manual's dump-format.md shows"
+		return "replace it with an intact version, or remove it so that the job writes it again; " + lastNoteRemedy
 	}
 	return ""
 }

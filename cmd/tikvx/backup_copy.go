@@ -109,7 +109,8 @@ func acceptCopies(cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
-// readIdentities returns the secret keys in a file. It ignores white space around each line.
+// readIdentities returns the secret keys in a file. It ignores white space around each line, and the byte-order
+// marks that concatenated files have there.
 func readIdentities(name string) ([]age.Identity, error) {
 	if strings.Contains(strings.ToUpper(name), secretKeyPrefix) {
 		return nil, usageError("--identity takes the name of a file, not the key itself")
@@ -120,9 +121,12 @@ func readIdentities(name string) ([]age.Identity, error) {
 	}
 	defer file.Close()
 	text, err := io.ReadAll(textfile.NewReader(io.LimitReader(file, maxIdentityFile)))
+	if errors.As(err, new(*fs.PathError)) {
+		return nil, usageError("--identity: " + err.Error())
+	}
 	var trimmed bytes.Buffer
 	for line := range bytes.Lines(text) {
-		trimmed.Write(bytes.TrimSpace(line))
+		trimmed.Write(bytes.TrimSpace(bytes.TrimPrefix(line, []byte("\ufeff"))))
 		trimmed.WriteByte('\n')
 	}
 	identities, parseErr := age.ParseIdentities(&trimmed)

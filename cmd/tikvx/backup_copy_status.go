@@ -47,6 +47,8 @@ func (c *copyStatus) run(cmd *cobra.Command, t *target, url string) error {
 				text = s.url + ": " + err.Error()
 			} else if file := new(backup.FileError); errors.As(err, &file) {
 				text += ": " + file.Error() + "; " + metadataRemedy(file.Name)
+			} else if containsBase(job) {
+				text += "; " + lastNoteRemedy
 			}
 			if c.oldest == 0 || i == len(copies)-1 || hasObjectSince(job, c.oldest.Time()) {
 				problems = append(problems, text)

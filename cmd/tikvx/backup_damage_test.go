@@ -45,7 +45,7 @@ func TestBackupRestoresAfterAChangeOfKeys(t *testing.T) {
 	backend, f, copied := serveBucket(t), copyStoredFolder(t), backupFixture{cli{t: t}, copyURL}
 	oldKey, oldFile := newAgeKey(t)
 	newKey, newFile := newAgeKey(t)
-	require.NoError(t, os.WriteFile(newFile, []byte("  # pasted\n\t"+newKey.String()+" \n \n"), 0o600))
+	require.NoError(t, os.WriteFile(newFile, []byte("  # pasted\n\ufeff\t"+newKey.String()+" \n \n"), 0o600))
 	putObject(t, backend, "backup.json", contentOf(t, filepath.Join(f.dir, "backup.json")))
 	for _, path := range f.files("*.gz") {
 		key := newKey
@@ -65,6 +65,7 @@ func TestBackupRestoresAfterAChangeOfKeys(t *testing.T) {
 		copied.expectBackup(0, "^tikvx: exported", "export", at, "--identity", oldFile, "--identity", newFile))
 	copied.expectBackup(statusUsage, `no given key decrypts base-\d+\.jsonl\.gz\.age; .* --identity`,
 		"export", at, "--identity", newFile)
+	copied.expectBackup(statusUsage, "--identity: read ", "export", at, "--identity", f.dir)
 }
 
 func TestBackupNamesTheMetadataThatBlocksExports(t *testing.T) {
@@ -79,4 +80,29 @@ func TestBackupNamesTheMetadataThatBlocksExports(t *testing.T) {
 		f.expectBackup(status, "backup.json is damaged: its range .*write it again", command)
 		copied.expectBackup(status, storedBase+".json is damaged: its range .*remove it", command)
 	}
+
+	// Removing the only note must lead to the next step.
+	_, err := backend.DeleteObject("bucket", "meta/a/backup-00"+storedBase+".json")
+	require.NoError(t, err)
+	copied.expectBackup(statusBadBackup, "no valid metadata file.*write a backup.json", "status")
+	copied.expectBackup(statusUsage, "write a backup.json", "export")
+	putObject(t, backend, "a/backup.json", contentOf(t, filepath.Join(storedFolder, "backup.json")))
+	copied.expectBackup(0, "^tikvx: exported", "export")
+}
+
+func TestBackupResumesWithANoteInPlaceOfItsIdentity(t *testing.T) {
+	t.Parallel()
+	const remedy = `copy the newest backup-\*\.json to backup\.json`
+	f := newBackupFixture(t, sim.Config{})
+	_, stop := f.start("--all")
+	stop()
+	identity := filepath.Join(f.dir, "backup.json")
+	require.NoError(t, os.WriteFile(identity, []byte("{"), 0o600))
+	f.expectBackup(statusFailed, remedy, "run", "--all", "--pd", f.pd)
+	require.NoError(t, os.Remove(identity))
+	f.expectBackup(statusUsage, remedy, "run", "--all", "--pd", f.pd)
+	require.NoError(t, os.WriteFile(identity, contentOf(t, f.files("backup-*.json")[0]), 0o600))
+	_, stop = f.start("--all", "--every", "100ms", "--base-every", "100ms")
+	stop()
+	f.expectBackup(0, "", "status", "--verify")
 }
