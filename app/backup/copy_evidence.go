@@ -1,30 +1,42 @@
 package backup
 
 import (
+	"bufio"
+	"compress/gzip"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
+
+	"github.com/tikvx/tikvx/app/internal/dumpfile"
 )
 
 // This file decides whether an object is truncated. Only evidence makes that a defect: the object is shorter than its
 // verified file, or than it was before. An object that merely looks short is suspect. The run then takes a base, which
 // does no harm if the object is whole, and records nothing.
 
-// gzipUnknownOS is the operating system in the header of a gzip stream that package gzip has written.
-const gzipUnknownOS = 255
+const (
+	// fastGzipHeader begins what [compress] writes: no optional field, no time, the fastest level, an unknown system.
+	fastGzipHeader = "\x1f\x8b\x08\x00\x00\x00\x00\x00\x04\xff"
+
+	objectUnverified = "an object is shorter than its file, which is damaged, unreadable or compressed anew; " +
+		"only a verification of the copy can tell whether the object is whole"
+)
 
 // judgeSize updates sizes and suspects for an object.
 func (c *copier) judgeSize(ctx context.Context, e entry) {
 	size, known := c.objects[e][0].Size, c.sizes[e]
-	if size == unknownSize || e.kind == markerKind || known != 0 && size >= known {
+	_, wasSuspect := c.suspects[e]
+	mayBeRepaired := c.defects[e] != nil || wasSuspect && size > known
+	if size == unknownSize || e.kind == markerKind || known != 0 && size >= known && !mayBeRepaired {
 		return
 	}
 	fileSize := c.fileSize(e)
 	least := c.objects.leastSize(e, fileSize, c.Recipients)
 	switch {
 	case size >= max(least, known):
-		c.sizes[e] = least
+		c.sizes[e] = max(least, known)
 		delete(c.suspects, e)
 		return
 	case size >= max(fileSize, known) && c.hasOtherCipher: // another cipher would make the run verify the whole folder
@@ -32,12 +44,19 @@ func (c *copier) judgeSize(ctx context.Context, e entry) {
 		return
 	}
 	switch verified := c.verifiedSize(ctx, e); {
-	case c.objects.fits(e, verified): // the record is wrong, or the object was encrypted again for fewer recipients
+	case c.objects.fits(e, verified):
 		c.sizes[e] = size
 		c.suspects[e] = nil
+		if _, isRecorded := c.r.currentRecord().damageOf(e, inCopy); !isRecorded { // otherwise the record was wrong
+			c.suspects[e] = fmt.Errorf("%s has shrunk, and is truncated unless it was encrypted again for fewer "+
+				"recipients; only a verification can tell", e.name())
+		}
 	case size < max(verified, known):
 		c.sizes[e] = max(verified, known)
 	case verified == 0:
+		if !wasSuspect {
+			c.log.Warn(objectUnverified, "file", e.name())
+		}
 		c.suspects[e] = nil
 	default:
 		c.suspectByCipher(e)
@@ -76,31 +95,68 @@ func (c *copier) verifiedSize(ctx context.Context, e entry) int64 {
 	if e.kind == noteKind {
 		return c.fileSize(e)
 	}
-	if size := c.r.publishedSize(e); size != 0 {
+	size := c.fileSize(e)
+	if size == c.verified[e] || size != 0 && size == c.r.publishedSize(e) {
 		return size
 	}
-	if size := c.verified[e]; size != 0 {
-		return size
-	}
-	size, f := c.fileSize(e), c.r.reader(c.r.disk)
-	err := f.check(ctx, e, false)
-	if h := f.unzip.Header; err == nil && (h.OS != gzipUnknownOS || h.Name != "" || !h.ModTime.IsZero()) {
-		return 0
-	}
-	if err == nil {
-		err = f.check(ctx, e, true)
-	}
+	err := c.r.reader(c.r.disk).check(ctx, e, true)
 	_, isRecorded := c.r.currentRecord().damageOf(e, inFolder)
 	var defect *FileError
 	if errors.As(err, &defect) && !defect.isReadError && !errors.Is(err, fs.ErrNotExist) && !isRecorded {
 		c.log.Warn("the backup has a damaged file", "error", err)
 		c.r.recordDamage(defect)
 	}
-	if err != nil || c.fileSize(e) != size {
+	if err != nil || !hasOwnFraming(ctx, c.r.disk, e) || c.fileSize(e) != size {
 		return 0
 	}
 	c.verified[e] = size
 	return size
+}
+
+// hasOwnFraming reports whether a file consists of the gzip streams that a run writes: one of [compress], which in a
+// base may follow that of the first line. The checksum covers only the text, so an intact file can have any size.
+func hasOwnFraming(ctx context.Context, dir fs.FS, e entry) bool {
+	file, err := dir.Open(e.name())
+	if err != nil {
+		return false
+	}
+	defer file.Close()
+	source := bufio.NewReader(file)
+	isAtRows := func() bool {
+		header, _ := source.Peek(len(fastGzipHeader)) // after an error it is too short
+		return string(header) == fastGzipHeader
+	}
+	if e.kind == baseKind && !isAtRows() && !skipHead(source) || !isAtRows() {
+		return false
+	}
+	rows, err := gzip.NewReader(source)
+	if err != nil {
+		return false
+	}
+	rows.Multistream(false)
+	for err == nil && ctx.Err() == nil {
+		_, err = io.CopyN(io.Discard, rows, dumpfile.BlockSize)
+	}
+	if !errors.Is(err, io.EOF) {
+		return false
+	}
+	_, err = source.Peek(1)
+	return errors.Is(err, io.EOF)
+}
+
+// skipHead reads a gzip stream, and reports whether it has one line and a header like that of [encodeHead].
+func skipHead(source *bufio.Reader) bool {
+	head, err := gzip.NewReader(source)
+	if err != nil || head.Name != "" || head.Extra != nil || len(head.Comment) > headPadding {
+		return false
+	}
+	head.Multistream(false)
+	text := bufio.NewReader(head)
+	if _, err := readHeadLine(text); err != nil {
+		return false
+	}
+	_, err = text.Peek(1)
+	return errors.Is(err, io.EOF)
 }
 
 // publishedSize returns the size of a base if it is the last one that this run has published, and otherwise 0. It saves
