@@ -135,3 +135,38 @@ func TestFilesOfEachReleaseHaveTheOwnFraming(t *testing.T) {
 		}
 	})
 }
+
+func TestEntryOutlastsAnIncompleteRepair(t *testing.T) {
+	simulateCopy(t, func(w *world, store *memStore) {
+		w.opts.Copy.Encrypt, w.opts.Copy.Recipients = nil, nil
+		w.copyOnce()
+		w.copyOnce()
+		cut := w.cutBy(store, w.listing().segments[0])
+		for _, n := range []int{30, 1, 0} {
+			cut(n)
+			w.copyAwhile()
+			require.Len(w, w.listing().record.all(foundDamage, inCopy), min(n, 1))
+		}
+	})
+}
+
+func TestSuspectBaseIsNotOneOfTheTwoThatStay(t *testing.T) {
+	c := listedCopier(t, 10, 1)
+	c.Keep = time.Hour
+	for e, objects := range c.objects {
+		objects[0].Modified = e.through.Time()
+	}
+	local, err := c.listFolder()
+	require.NoError(t, err)
+	prune := func() int {
+		c.startPrune(t.Context(), local)
+		c.awaitBackground()
+		return len(c.objects.catalog().bases)
+	}
+	for _, base := range c.objects.catalog().bases[2:] {
+		c.suspects[base] = nil
+	}
+	require.Equal(t, 10, prune())
+	clear(c.suspects)
+	require.Equal(t, 7, prune())
+}

@@ -55,7 +55,7 @@ func (c *copier) judgeSize(ctx context.Context, e entry) {
 		c.sizes[e] = max(verified, known)
 	case verified == 0:
 		if !wasSuspect {
-			c.log.Warn(objectUnverified, "file", e.name())
+			c.log.Info(objectUnverified, "file", e.name())
 		}
 		c.suspects[e] = nil
 	default:

@@ -154,6 +154,7 @@ func TestDamageInTheFolderLeavesTheCopyHealthy(t *testing.T) {
 		segments := w.listing().segments
 		repair := w.alter(segments[0].name(), longerJunk)
 		w.alter(w.listing().bases[0].name(), w.recompress)
+		w.alter(w.listing().notes[0].name(), func(note []byte) []byte { return append(note, strings.Repeat(" ", 200)...) })
 		w.copyAwhile()
 		repair()
 		w.copyOnce()
@@ -204,6 +205,13 @@ func TestObjectsOfAnEarlierCipherStayWhole(t *testing.T) {
 		}
 		w.requireVerdict(c, before, data{"a": "1"})
 		w.requireNewestRestores(store)
+
+		first := c.objects[w.listing().bases[0]][0].Name
+		for cause, unreadable := range map[error]Store{ErrStore: store, errArchived: newArchive(store, first)} {
+			_, status := w.listedStatus(unreadable)
+			require.Len(w, status.Damaged, 1)
+			require.ErrorIs(w, status.Damaged[0], cause, "an object that cannot be read is not called short")
+		}
 	})
 }
 
@@ -252,6 +260,9 @@ func TestSegmentsFollowAShortObjectSoThatItsRepairClosesTheGap(t *testing.T) {
 		w.copyAwhile()
 		require.Equal(w, w.listing().segments, w.copied(store).objects.catalog().segments)
 		require.EqualValues(w, 1, w.progress().CopyGaps)
+		gaps := w.listing().record.all(foundGap, inCopy)
+		require.Len(w, gaps, 1)
+		require.Equal(w, bad.after, gaps[0].After)
 		w.requireVerdict(w.copied(store), at, nil)
 		maps.Copy(store.objects, whole)
 		w.requireVerdict(w.copied(store), at, data{"a": "2"})

@@ -51,8 +51,13 @@ func (f *folder) listedDefect(e entry) *FileError {
 	objects := f.copy.objects
 	least := objects.leastSize(e, n.size, n.recipients)
 	// The run that has uploaded the base may have had another cipher than the run that has uploaded the note.
-	if o := objects[e]; o != nil && n.size <= o[0].Size && o[0].Size < least && f.copy.hasOtherCipher(o[0]) {
-		least = n.size
+	if o := objects[e]; o != nil && n.size <= o[0].Size && o[0].Size < least {
+		switch isOther, err := f.copy.hasOtherCipher(o[0]); {
+		case err != nil:
+			return &FileError{Name: e.name(), Err: err, entry: e, isReadError: true}
+		case isOther:
+			least = n.size
+		}
 	}
 	return objects.defect(e, least)
 }

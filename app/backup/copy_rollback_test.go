@@ -1,10 +1,14 @@
 package backup
 
 import (
+	"bytes"
+	"context"
 	"fmt"
+	"io"
 	"io/fs"
 	"testing"
 	"testing/fstest"
+	"testing/iotest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -118,4 +122,20 @@ func TestPassingReadErrorOnlyDelaysTheComparison(t *testing.T) {
 		w.NoErr(s.stop())
 		w.requireExact(at)
 	})
+}
+
+// breakingStore is a store whose downloads fail after some bytes.
+type breakingStore struct {
+	Store
+	head []byte
+}
+
+func (s breakingStore) Open(context.Context, string) (io.ReadCloser, error) {
+	return io.NopCloser(io.MultiReader(bytes.NewReader(s.head), iotest.ErrReader(errOutage))), nil
+}
+
+func TestBrokenDownloadIsNoDifference(t *testing.T) {
+	c := copier{CopyOptions: &CopyOptions{Store: breakingStore{head: []byte(fastGzipHeader)}}}
+	_, err := c.matches(t.Context(), Object{}, func(io.Writer) error { return nil })
+	require.ErrorIs(t, err, errOutage)
 }

@@ -50,16 +50,21 @@ func sizeWithoutStanzas(fileSize int64) int64 {
 	return ageFraming + fileSize + (fileSize+ageChunk-1)/ageChunk*ageTag
 }
 
-// hasOtherCipher reports whether an object can be read, and does not begin like the output of age.
-func (c *Copy) hasOtherCipher(o Object) bool {
+// hasOtherCipher reports whether an object does not begin like the output of age.
+func (c *Copy) hasOtherCipher(o Object) (bool, error) {
+	if o.Archived {
+		return false, errArchived
+	}
 	body, err := c.store.Open(c.ctx, o.Name)
 	if err != nil {
-		return false
+		return false, storeError(c.ctx, err)
 	}
 	defer body.Close()
 	head := make([]byte, len(ageIntro))
-	_, err = io.ReadFull(body, head)
-	return err == nil && string(head) != ageIntro
+	if _, err := io.ReadFull(body, head); err != nil {
+		return false, storeError(c.ctx, err)
+	}
+	return string(head) != ageIntro, nil
 }
 
 // stanzasSize returns the size of the recipients' stanzas, or 0 unless all are native keys of age.

@@ -2,9 +2,14 @@ package backup
 
 import (
 	"bytes"
+	"io/fs"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/ports"
 )
 
 // identityFlips returns changes of one character in the range and in the job of a JSON file.
@@ -75,4 +80,39 @@ func TestDamagedIdentityIsNamedAndBlamesNoBase(t *testing.T) {
 			w.disk.restore(intact)
 		}
 	})
+}
+
+// The folders of early releases have neither settings nor notes, so only their bases can confirm backup.json.
+func TestDamagedBaseDoesNotBlameTheIdentity(t *testing.T) {
+	name, steps := baseAt(1).name(), []step{{keys: [3]string{"b"}}}
+	foreign, _ := new(builder).build("other", steps)
+	withSegment, _ := new(builder).build("own", steps)
+	withSegment[name] = foreign[name]
+
+	flipped, _ := new(builder).build("own", nil)
+	stored := encodeHead(baseText("own", 1, data{}, false), "", 0)
+	flipped[name].Data = bytes.Replace(stored, []byte(`"own"`), []byte(`"owl"`), 1)
+
+	for _, files := range []fs.FS{withSegment, flipped} {
+		status := inspect(t, files)
+		require.NotEmpty(t, status.Damaged)
+		require.Equal(t, name, status.Damaged[0].Name)
+	}
+}
+
+func TestTwoNotesOutvoteAThirdWithoutAKey(t *testing.T) {
+	store := newMemStore(0)
+	own := identity{job: strings.Repeat("a", 16), keyspace: ports.NullKeyspace}
+	for at := ports.Timestamp(1); at <= 3; at++ {
+		id, n := own, note{at: at, written: time.Unix(1, 0)}
+		n.settings = settings{keep: time.Hour, every: time.Second, dumpEvery: time.Hour, barrier: barrierPrefix + own.job}
+		if at == 3 {
+			id.keys.End = []byte("p")
+		}
+		store.objects[noteAt(at).name()] = memObject{data: id.encode(n.members()...)}
+	}
+	status, err := Inspect(t.Context(), openCopies(t, store.objects)[""], InspectOptions{})
+	require.NoError(t, err)
+	require.Len(t, status.Damaged, 1)
+	require.Equal(t, noteAt(3).name(), status.Damaged[0].Name)
 }
