@@ -1,95 +1,15 @@
 package backup
 
 import (
-	"bytes"
 	"cmp"
-	"compress/gzip"
 	"fmt"
-	"io"
 	"maps"
-	"slices"
 	"strings"
 	"testing"
 	"testing/fstest"
-	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/tikvx/tikvx/ports"
 )
-
-// fakeAgeIntro begins the objects of useAge. Spaces follow it, and then the output of scramble.
-const fakeAgeIntro = "age-encryption.org/v1\n"
-
-// useAge makes the next runs encrypt small files to the size that age gives them for a number of recipients.
-func (w *world) useAge(recipients int) {
-	w.opts.Copy.Recipients = slices.Repeat([]string{"age1" + strings.Repeat("q", 58)}, recipients)
-	w.opts.Copy.Encrypt = func(to io.Writer) (io.WriteCloser, error) {
-		size := ageFraming + ageTag + x25519Stanza*recipients - len(scrambleHeader)
-		if _, err := fmt.Fprintf(to, "%-*s", size, fakeAgeIntro); err != nil {
-			return nil, err
-		}
-		return scramble(to)
-	}
-}
-
-// alter changes the content of a file, and returns a function that undoes that.
-func (w *world) alter(name string, change func([]byte) []byte) (repair func()) {
-	replace := func(change func([]byte) []byte) (old []byte) {
-		w.disk.mu.Lock()
-		defer w.disk.mu.Unlock()
-		file := w.disk.files[name]
-		old = file.data
-		file.data = change(slices.Clone(old))
-		file.synced = len(file.data)
-		return old
-	}
-	intact := replace(change)
-	return func() { replace(func([]byte) []byte { return intact }) }
-}
-
-func longerJunk(file []byte) []byte { return bytes.Repeat([]byte("x"), len(file)+200) }
-
-func withTrailingJunk(file []byte) []byte { return append(file, make([]byte, 300)...) }
-
-// recompress returns an intact, longer version of a file, with the header that the program gzip writes.
-func (w *world) recompress(file []byte) []byte {
-	var again bytes.Buffer
-	z, err := gzip.NewWriterLevel(&again, gzip.NoCompression)
-	w.NoErr(err)
-	z.Name, z.OS = strings.Repeat("n", 250), 3
-	_, err = z.Write(unzip(w, file))
-	w.NoErr(cmp.Or(err, z.Close()))
-	return again.Bytes()
-}
-
-// copyAwhile runs the backup long enough for the copier to request a base, and to upload it.
-func (w *world) copyAwhile() {
-	s := w.start()
-	time.Sleep(3 * w.opts.Every)
-	w.NoErr(s.stop())
-}
-
-// requireBlamesOnly requires that neither the status of the copy nor the record calls any other object damaged.
-func (w *world) requireBlamesOnly(store *memStore, touched []string) {
-	_, status := w.listedStatus(store)
-	for _, file := range slices.Concat(status.Damaged, status.Expired) {
-		require.Contains(w, touched, file.Name, "an untouched object is called damaged")
-	}
-	for _, x := range w.listing().record.all(foundDamage, inCopy) {
-		require.Contains(w, touched, x.file().name(), "an untouched object is recorded")
-	}
-}
-
-// requireNewestRestores requires that an export of the copy needs no time, and has the folder's position.
-func (w *world) requireNewestRestores(store *memStore) {
-	got, at, err := export(w.copied(store), ExportOptions{})
-	require.NoError(w, err, "the newest time does not restore")
-	require.Equal(w, w.listing().newest().through, at)
-	want, err := w.snapshot(w.Context(), at)
-	w.NoErr(err)
-	require.Equal(w, want, got)
-}
 
 // Whatever happens to the folder's files or to the recipients, no untouched object is called damaged. After any
 // truncation that the sizes of the files show, the newest time still restores.
@@ -133,18 +53,6 @@ func TestOnlyTouchedObjectsAreBlamedAndTheNewestTimeRestores(t *testing.T) {
 			})
 		})
 	}
-}
-
-// cutVisibly removes at least n bytes from an object, and more until it is shorter than its file and the recipients
-// imply.
-func (w *world) cutVisibly(store *memStore, e entry, n int) {
-	objects, fileSize := w.copied(store).objects, int64(len(w.disk.copy()[e.name()].Data))
-	o := &objects[e][0]
-	o.Size = max(o.Size-int64(n), 0)
-	for o.Size >= objects.leastSize(e, fileSize, w.opts.Copy.Recipients) {
-		o.Size--
-	}
-	store.objects[o.Name] = memObject{data: store.objects[o.Name].data[:o.Size]}
 }
 
 func TestDamageInTheFolderLeavesTheCopyHealthy(t *testing.T) {
@@ -268,49 +176,5 @@ func TestSegmentsFollowAShortObjectSoThatItsRepairClosesTheGap(t *testing.T) {
 		w.requireVerdict(w.copied(store), at, data{"a": "2"})
 		w.copyOnce()
 		require.Empty(w, w.listing().record.findings)
-	})
-}
-
-func TestRollbackComparesTheTextOfAReadableObject(t *testing.T) {
-	simulateCopy(t, func(w *world, store *memStore) {
-		w.opts.Copy.Encrypt, w.opts.Copy.Recipients = nil, nil
-		w.copyOnce()
-		snapshot := w.disk.copy()
-		at := w.write(data{"a": "2"})
-		w.copyOnce()
-		for name, o := range store.objects {
-			if strings.Contains(name, "/changes-") {
-				store.objects[name] = memObject{w.recompress(o.data), o.modified}
-			}
-		}
-		w.disk.restore(snapshot)
-		w.copyAwhile()
-		require.Contains(w, w.logged(), moveWarning)
-		w.requireExact(at)
-	})
-}
-
-func TestExportInAGapNamesTheBucketThatHasTheTime(t *testing.T) {
-	simulateCopy(t, func(w *world, store *memStore) {
-		w.copyOnce()
-		w.copyOnce()
-		snapshot, lost := w.disk.copy(), w.listing().segments[0]
-		at := w.write(data{"a": "2"})
-		w.copyOnce()
-		copied := w.progress().CopyPosition
-		time.Sleep(time.Second)
-		delete(snapshot, lost.name())
-		w.disk.restore(snapshot)
-		w.replaceSource()
-		w.copyOnce()
-		gapError := func(at ports.Timestamp) error {
-			_, _, err := export(w.disk.copy(), ExportOptions{At: at})
-			require.ErrorIs(w, err, ErrGap)
-			return err
-		}
-		require.ErrorContains(w, gapError(at), w.progress().Job+` of the bucket "memory"`)
-		require.ErrorContains(w, gapError(lost.through), `the bucket "memory" may still have`)
-		require.NotContains(w, gapError(copied+1).Error(), "bucket")
-		w.requireVerdict(w.copied(store), at, data{"a": "2"})
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"strings"
 	"testing"
 	"testing/fstest"
 	"testing/iotest"
@@ -138,4 +139,48 @@ func TestBrokenDownloadIsNoDifference(t *testing.T) {
 	c := copier{CopyOptions: &CopyOptions{Store: breakingStore{head: []byte(fastGzipHeader)}}}
 	_, err := c.matches(t.Context(), Object{}, func(io.Writer) error { return nil })
 	require.ErrorIs(t, err, errOutage)
+}
+
+func TestRollbackComparesTheTextOfAReadableObject(t *testing.T) {
+	simulateCopy(t, func(w *world, store *memStore) {
+		w.opts.Copy.Encrypt, w.opts.Copy.Recipients = nil, nil
+		w.copyOnce()
+		snapshot := w.disk.copy()
+		at := w.write(data{"a": "2"})
+		w.copyOnce()
+		for name, o := range store.objects {
+			if strings.Contains(name, "/changes-") {
+				store.objects[name] = memObject{w.recompress(o.data), o.modified}
+			}
+		}
+		w.disk.restore(snapshot)
+		w.copyAwhile()
+		require.Contains(w, w.logged(), moveWarning)
+		w.requireExact(at)
+	})
+}
+
+func TestExportInAGapNamesTheBucketThatHasTheTime(t *testing.T) {
+	simulateCopy(t, func(w *world, store *memStore) {
+		w.copyOnce()
+		w.copyOnce()
+		snapshot, lost := w.disk.copy(), w.listing().segments[0]
+		at := w.write(data{"a": "2"})
+		w.copyOnce()
+		copied := w.progress().CopyPosition
+		time.Sleep(time.Second)
+		delete(snapshot, lost.name())
+		w.disk.restore(snapshot)
+		w.replaceSource()
+		w.copyOnce()
+		gapError := func(at ports.Timestamp) error {
+			_, _, err := export(w.disk.copy(), ExportOptions{At: at})
+			require.ErrorIs(w, err, ErrGap)
+			return err
+		}
+		require.ErrorContains(w, gapError(at), w.progress().Job+` of the bucket "memory"`)
+		require.ErrorContains(w, gapError(lost.through), `the bucket "memory" may still have`)
+		require.NotContains(w, gapError(copied+1).Error(), "bucket")
+		w.requireVerdict(w.copied(store), at, data{"a": "2"})
+	})
 }

@@ -1,8 +1,6 @@
 package backup
 
 import (
-	"bytes"
-	"cmp"
 	"compress/gzip"
 	"io/fs"
 	"os"
@@ -12,32 +10,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 )
-
-// zip compresses a text with the header that package gzip writes by default.
-func (w *world) zip(text []byte, level int) []byte {
-	var file bytes.Buffer
-	z, err := gzip.NewWriterLevel(&file, level)
-	w.NoErr(err)
-	_, err = z.Write(text)
-	w.NoErr(cmp.Or(err, z.Close()))
-	return file.Bytes()
-}
-
-// cutBy returns a function that gives a file's object its present content without the last n bytes.
-func (w *world) cutBy(store *memStore, e entry) (cut func(n int)) {
-	name := w.copied(store).objects[e][0].Name
-	whole := store.content()[name]
-	return func(n int) {
-		store.set(func() { store.objects[name] = memObject{whole.data[:len(whole.data)-n], whole.modified} })
-	}
-}
-
-// warningsOfNextListing returns how often the next hourly listing warns of the objects.
-func (w *world) warningsOfNextListing() int {
-	before := strings.Count(w.logged(), objectsDamaged)
-	time.Sleep(listEvery + time.Minute)
-	return strings.Count(w.logged(), objectsDamaged) - before
-}
 
 func TestIntactLongerFileBlamesNoObject(t *testing.T) {
 	for name, change := range map[string]func(*world, []byte) []byte{
