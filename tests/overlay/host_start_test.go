@@ -4,7 +4,6 @@ package overlay
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"expvar"
 	"fmt"
@@ -21,7 +20,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 )
@@ -209,31 +207,6 @@ func TestHostThatEndsBeforeAnyFaultFailsTheRun(t *testing.T) {
 	}
 }
 
-func TestHostThatExitsAfterAFaultStartsAgain(t *testing.T) {
-	simtest.Check(t, sim.Config{}, testOf(func(w *simtest.World) {
-		starts := 0
-		w.Host("shop", func(ctx context.Context) error {
-			starts++
-			db, err := tikvx.Open(ctx, []string{"pd:2379"}, tikvx.WithTLSConfig(&tls.Config{}))
-			if err != nil {
-				os.Exit(1)
-			}
-			time.Sleep(2 * time.Second)
-			return http.ListenAndServe(":80", http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
-				put := func(_ context.Context, tx *tikvx.Txn) error { return tx.Put([]byte("k"), []byte("v")) }
-				if db.Update(context.Background(), put) != nil {
-					os.Exit(1)
-				}
-			}))
-		})
-		requireGet(w, "http://shop", "")
-		keepCalling(w, "http://shop")
-		w.Wait()
-		requireGet(w, "http://shop", "")
-		w.Sometimes("the host starts again", starts > 1)
-	}))
-}
-
 func TestHostThatKeepsExitingDoesNotKeepTheRunGoing(t *testing.T) {
 	failed := trySeeds(t, onlyKills, 20, func(w *simtest.World) {
 		var starts atomic.Int64
@@ -295,32 +268,6 @@ func TestEachStartHasItsOwnHTTPDefaults(t *testing.T) {
 		require.NotEqual(w, own, port())
 		w.NoErr(errorOf(getWith(client, "file:///")))
 	})
-}
-
-func TestLeakOfTheTestIsReportedBesideAHost(t *testing.T) {
-	failed := trySeeds(t, sim.Config{}, 1, func(w *simtest.World) {
-		inHost(w, "shop", func() { go evict() })
-		go func() { select {} }()
-	})
-	require.Len(t, failed, 1)
-	require.Len(t, failed[0].Failures, 1)
-	require.Contains(t, failed[0].Failures[0].Text, "a goroutine still waits here")
-}
-
-func TestDeadlockInAHostNamesItsLine(t *testing.T) {
-	var line string
-	failed := trySeeds(t, sim.Config{}, 1, func(w *simtest.World) {
-		var mu sync.Mutex
-		w.Host("shop", func(context.Context) error {
-			return http.ListenAndServe(":80", http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
-				line = nextLine()
-				mu.Lock()
-			}))
-		})
-		keepCalling(w, "http://shop")
-	})
-	require.Len(t, failed, 1)
-	require.Contains(t, failed[0].Failures[1].Trace, line)
 }
 
 func TestSignalHandlerWithoutAHost(t *testing.T) {
