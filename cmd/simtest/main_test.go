@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"github.com/stretchr/testify/require"
 )
@@ -21,8 +22,9 @@ func installed(t *testing.T) toolchain {
 }
 
 func TestEditsMatchTheInstalledGoAndKeepItsLines(t *testing.T) {
-	src := os.DirFS(filepath.Join(installed(t).GOROOT, "src"))
-	files, err := derive(src)
+	tc := installed(t)
+	src := os.DirFS(filepath.Join(tc.GOROOT, "src"))
+	files, err := derive(src, tc.minor())
 	require.NoError(t, err)
 	for name, text := range files {
 		_, err := parser.ParseFile(token.NewFileSet(), name, text, parser.SkipObjectResolution)
@@ -33,10 +35,45 @@ func TestEditsMatchTheInstalledGoAndKeepItsLines(t *testing.T) {
 	}
 }
 
-func TestUnknownGoRunsNothing(t *testing.T) {
+func TestEditMustMatchAllItsSites(t *testing.T) {
+	const read, write = "func (fd *FD) Read() {\n", "func (fd *FD) Write() {\n"
+	e := edit{"poll/*.go", 2, `\(fd \*FD\) \w+\(\) \{`, `$0 hook();`}
+	apply := func(second string) error {
+		return e.apply(fstest.MapFS{
+			"poll/a.go": {Data: []byte(write)}, "poll/b.go": {Data: []byte(second)}, "poll/a_test.go": {Data: []byte(read)},
+		}, map[string][]byte{})
+	}
+	require.NoError(t, apply(read))
+	require.ErrorContains(t, apply("func (f *FD) Read() {\n"), "has 1 matches in poll/*.go, not 2")
+	require.ErrorContains(t, apply(read+read), "has 3 matches in poll/*.go, not 2")
+}
+
+func TestUnknownVersionOfGoIsRejected(t *testing.T) {
+	for version, known := range map[string]bool{
+		"go1.25.12": true, "go1.26.0": true, "go1.27.99": true, "go1.27rc1": true, "go1.26.8-X:jsonv2": true,
+		"go1.25.12 X:nodwarf5": true, "go1.26.2 (Red Hat 1.26.2-1.el9)": true, "go1.27-devel_0a1b2c3 Mon May 4": true,
+		"devel go1.25-0a1b2c3 Mon May 5": true, "go1.26.1-go1.30": true,
+		"go1.24.9": false, "go1.28.0": false, "go1.28rc1": false, "go1.28-devel_0a1b2c3": false, "go1.250": false,
+		"go2.26.0": false, "devel +0a1b2c3": false, "": false,
+	} {
+		tc := toolchain{GOVERSION: version}
+		t.Setenv(anyGo, "0")
+		if err := tc.checkVersion(); known {
+			require.NoError(t, err)
+		} else {
+			require.ErrorContains(t, err, "Go 1.25 to 1.27", version)
+			require.ErrorContains(t, err, "SIMTEST_ANY_GO=1")
+		}
+		t.Setenv(anyGo, "1")
+		require.NoError(t, tc.checkVersion())
+	}
+}
+
+func TestGoThatAnEditDoesNotMatchRunsNothing(t *testing.T) {
 	dir := t.TempDir()
 	_, err := toolchain{GOROOT: dir, GOVERSION: "go1.99"}.command(cache(dir), nil, nil)
-	require.ErrorContains(t, err, "go1.99: nothing in runtime/")
+	require.ErrorContains(t, err, "go1.99: ")
+	require.ErrorContains(t, err, "has 0 matches in runtime/")
 	require.ErrorContains(t, err, supported)
 	require.NoError(t, os.Remove(dir), "nothing was cached")
 }
@@ -92,7 +129,7 @@ func TestCacheRewritesOnlyDamagedFiles(t *testing.T) {
 
 func TestCoverageMustLeaveOutTheOverlay(t *testing.T) {
 	tc, c := installed(t), cache(t.TempDir())
-	files, err := derive(os.DirFS(filepath.Join(tc.GOROOT, "src")))
+	files, err := derive(os.DirFS(filepath.Join(tc.GOROOT, "src")), tc.minor())
 	require.NoError(t, err)
 	for args, rejected := range map[string]bool{
 		"-coverpkg=all": true, "--coverpkg std": true, "-coverpkg=./...,...": true, "-coverpkg=context/...": true,
