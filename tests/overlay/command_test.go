@@ -57,6 +57,10 @@ func TestCommandInAUsersModule(t *testing.T) {
 	out, err = shell(command + " -run Leftover ./...")
 	require.Error(t, err, out)
 	require.Contains(t, out, "The seed does not decide:\n")
+
+	out, err = shell(command + " -json -run GlobalChannel ./...")
+	require.Error(t, err, out)
+	require.Regexp(t, `(?s)synctest channel from outside bubble.*}\nsimtest: .*a global variable`, out)
 }
 
 // The command gets an empty cache, in which the test finds the overlay.

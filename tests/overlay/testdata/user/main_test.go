@@ -2,6 +2,7 @@ package main
 
 import (
 	"math/rand/v2"
+	"sync"
 	"testing"
 
 	"github.com/tikvx/tikvx/adapters/sim"
@@ -32,4 +33,10 @@ func TestLeftover(t *testing.T) {
 			w.Errorf("the first run")
 		}
 	})
+}
+
+var jobs = sync.OnceValue(func() chan int { return make(chan int, 100) })
+
+func TestGlobalChannel(t *testing.T) {
+	simtest.Run(t, sim.Config{}, func(*simtest.World, *app.Client) { jobs() <- 1 })
 }
