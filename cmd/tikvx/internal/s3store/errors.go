@@ -63,6 +63,13 @@ func shorten(op string, err error) error {
 // userInfo matches a URL up to the end of its KEY:SECRET@, which may contain spaces.
 var userInfo = regexp.MustCompile(`\S+://.*@|\S+@`)
 
+// putConflict is the error of a PutObject that has met a concurrent operation on its object. The request can be
+// repeated. After the same error of CompleteMultipartUpload, S3 requires a new upload of all parts.
+type putConflict struct{ error }
+
+// Unwrap returns the SDK's error.
+func (e putConflict) Unwrap() error { return e.error }
+
 // failureKind says what can cure a failed attempt.
 type failureKind int
 
@@ -91,6 +98,8 @@ func classify(err error) failureKind {
 		return unsigned
 	case errors.Is(err, errNoResume):
 		return permanent
+	case errors.As(err, new(putConflict)):
+		return transient
 	case retry.RetryableError{}.IsErrorRetryable(err).Bool(): // clock skew, which the SDK corrects in the next attempt
 		return transient
 	case errors.As(shorten("", err), &answer):

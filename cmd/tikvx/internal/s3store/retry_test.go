@@ -78,6 +78,23 @@ func TestOnlyTheFailedRequestIsRepeated(t *testing.T) {
 	}
 }
 
+func TestPutIsRetriedWithItsConditionAfterAConflict(t *testing.T) {
+	var puts atomic.Int64
+	s := begin(t, func(w http.ResponseWriter, r *http.Request, next http.Handler) {
+		if r.Method == http.MethodPut && puts.Add(1)%3 != 0 {
+			reject(w, http.StatusConflict, "ConditionalRequestConflict")
+		} else {
+			next.ServeHTTP(w, r)
+		}
+	})
+	require.NoError(t, put(t, s, "a", []byte("first")))
+	require.ErrorContains(t, put(t, s, "a", []byte("second")), "PreconditionFailed")
+	require.EqualValues(t, 6, puts.Load())
+	got, err := get(t, s, "a")
+	require.NoError(t, err)
+	require.Equal(t, "first", string(got))
+}
+
 func TestRetriesAreReportedAndEnd(t *testing.T) {
 	s, reports := begin(t, rejecting(503, "SlowDown")), 0
 	s.OnRetry = func(error) { reports++ }

@@ -5,12 +5,14 @@ import (
 	"context"
 	"crypto/md5"
 	"encoding/base64"
+	"errors"
 	"io"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+	"github.com/aws/smithy-go"
 )
 
 const (
@@ -66,6 +68,9 @@ func (s *Store) Put(ctx context.Context, name string, content io.Reader, size in
 		})
 		if err == nil && out.ETag == nil {
 			return errNotS3
+		}
+		if answer := smithy.APIError(nil); errors.As(err, &answer) && answer.ErrorCode() == "ConditionalRequestConflict" {
+			return putConflict{err}
 		}
 		return err
 	})
