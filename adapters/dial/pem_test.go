@@ -92,3 +92,17 @@ func TestUnusablePEMFileIsRejectedWithItsCause(t *testing.T) {
 		require.Regexp(t, want, err.Error())
 	}
 }
+
+func TestMissingPEMFileIsNamedByItsContent(t *testing.T) {
+	ca, cert, key := pemTexts(t)
+	s := securityOf(t, ca, cert, key)
+	for _, c := range []struct{ path, content string }{
+		{s.Key, "the client's key"}, {s.Cert, "the client's certificate"}, {s.CA, "the CA's certificate"},
+	} {
+		require.NoError(t, os.Remove(c.path))
+		_, err := s.Config()
+		require.ErrorIs(t, err, os.ErrNotExist)
+		require.ErrorContains(t, err, c.path)
+		require.ErrorContains(t, err, "give the path of a readable PEM file with "+c.content)
+	}
+}

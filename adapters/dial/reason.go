@@ -51,6 +51,9 @@ func Text(err error) string {
 		text = "the server closed the connection"
 	case strings.Contains(text, "looked like an HTTP/1.1 header"):
 		text = "the server speaks HTTP/1.1, not gRPC"
+	case strings.HasSuffix(text, `not installed for grpc-encoding "deflate"`): // see AcceptGzip
+		text = "the store compresses with deflate; set its server.grpc-compression-type to gzip or none and restart it, " +
+			"or upgrade TiKV"
 	}
 	return text
 }

@@ -39,7 +39,7 @@ func (s Security) Config() (*tls.Config, error) {
 	case s.CA == "":
 		return nil, nil
 	}
-	ca, err := readPEM(s.CA)
+	ca, err := readPEM(s.CA, "the CA's certificate")
 	if err != nil {
 		return nil, err
 	}
@@ -50,11 +50,11 @@ func (s Security) Config() (*tls.Config, error) {
 	if s.Cert == "" {
 		return cfg, nil
 	}
-	cert, err := readPEM(s.Cert)
+	cert, err := readPEM(s.Cert, "the client's certificate")
 	if err != nil {
 		return nil, err
 	}
-	key, err := readPEM(s.Key)
+	key, err := readPEM(s.Key, "the client's key")
 	if err != nil {
 		return nil, err
 	}
