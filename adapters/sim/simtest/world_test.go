@@ -61,6 +61,9 @@ func TestEachFailureKindIsReported(t *testing.T) {
 				}
 			})
 		}, "stuck", "t has not ended 1m0s after the cluster was healed"},
+		"an endless process": {func(w *World, _ *app.Client) {
+			w.Process("p", func(ctx context.Context, _ *app.Client) error { <-ctx.Done(); return nil })
+		}, "stuck", "p has not ended 1m0s after the cluster was healed; a Process must return: end an endless worker"},
 		"a test that waits": {func(w *World, _ *app.Client) { <-w.Context().Done() },
 			"stuck", "the test has not ended after 6h0m0s"},
 		"a task that calls Wait": {func(w *World, _ *app.Client) {
