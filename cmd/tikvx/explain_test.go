@@ -34,3 +34,30 @@ func TestDefaultTimeoutIsNamedByItsFlag(t *testing.T) {
 		}
 	})
 }
+
+func TestWatchBehindGCNamesFlagsInPlaceOfCalls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db, _, err := embed.Open(sim.Config{Epoch: time.Now().UnixMilli()})
+		require.NoError(t, err)
+		defer func() { require.NoError(t, db.Close(t.Context())) }()
+		time.Sleep(20 * time.Minute)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		_, err = db.Admin().GC(ctx, 10*time.Minute)
+		require.NoError(t, err)
+		for _, err = range db.Watch(ctx, tikvx.SingleKey([]byte("k")), 0) {
+		}
+		require.ErrorContains(t, err, "Client.Timestamp")
+		require.Equal(t, "watch: too old: garbage collection has passed the timestamp "+
+			"(give a later --since, or add --snapshot to begin with the current pairs)", explain(err, "tikvx watch", false))
+	})
+}
+
+func TestStoreThatForcesDeflateIsNotTakenForDown(t *testing.T) {
+	for _, op := range []string{"get", "ping"} {
+		err := &tikvx.Error{Code: tikvx.ErrUnavailable, Op: op, Outcome: tikvx.NotApplied}
+		require.Contains(t, explain(err, "tikvx "+op, false), "stores up")
+		err.Detail = "set its server.grpc-compression-type to gzip or none"
+		require.NotContains(t, explain(err, "tikvx "+op, false), "stores up")
+	}
+}

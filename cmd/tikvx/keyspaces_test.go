@@ -41,7 +41,10 @@ func TestCreatedKeyspaceIsolatesKeys(t *testing.T) {
 	require.NotZero(t, status)
 	status, _, stderr = call(t, "get", "k", "--keyspace", "none", "--pd", pd)
 	require.NotZero(t, status)
-	require.Contains(t, stderr, `PD has no keyspace "none"`)
+	require.Contains(t, stderr,
+		`PD has no keyspace "none"; correct the name, or connect without a keyspace and use "tikvx keyspaces create"`)
+	_, _, stderr = call(t, "keyspaces", "state", "none", "disabled", "--pd", pd)
+	require.Contains(t, stderr, `no such keyspace; "tikvx keyspaces" lists the names`)
 }
 
 // A keyspace can be disabled and enabled again. Archiving is irreversible, and needs confirmation.

@@ -43,6 +43,10 @@ func explainLoad(err error) error {
 			"or --replace to also delete the keys that are not in the input")
 	case errors.As(err, &format) && isAboveMaxPair(format):
 		return withRemedy("; --max-pair sets the limit")
+	case errors.Is(err, dump.ErrIncomplete) && !isPartialLoad(err): // partialLoadHint has the remedy of a partial load
+		return withRemedy("; copy the file again, or repeat the dump; an edited dump must keep its last line")
+	case errors.Is(err, dump.ErrChecksum) && !isPartialLoad(err):
+		return withRemedy("; if you edited it on purpose, add --edited, and otherwise use an intact copy")
 	case format != nil:
 		return withRemedy("")
 	case errors.Is(err, tikvx.ErrTooLarge) && strings.Contains(text, "raft-entry-max-size"):
@@ -69,6 +73,9 @@ func partialLoadHint(err error) string {
 	switch {
 	case errors.Is(err, dump.ErrIncomplete):
 		return "the load is partly done: load a complete dump with --overwrite or --replace"
+	case errors.Is(err, dump.ErrChecksum):
+		return "to repair what a damaged dump wrote, load an intact copy with --replace; " +
+			"if you edited it on purpose, add --edited"
 	case errors.Is(err, dump.ErrFormat) && !errors.Is(err, tikvx.ErrTooLarge):
 		return "to repair what the damaged input wrote, load an intact copy with --replace"
 	case errors.Is(err, tikvx.ErrUnavailable), errors.Is(err, context.Canceled), errors.Is(err, tikvx.ErrConflict):

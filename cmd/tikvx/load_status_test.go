@@ -29,6 +29,7 @@ func TestAdviceAfterPartialLoadCanSucceed(t *testing.T) {
 	t.Parallel()
 	for advice, cause := range map[string]error{
 		`values may be wrong \(.*intact copy with --replace`: &dump.FormatError{Err: dump.ErrChecksum},
+		`on purpose, add --edited\)$`:                        &dump.FormatError{Err: dump.ErrChecksum},
 		`were written \(.*load a complete dump`:              &dump.FormatError{Err: dump.ErrIncomplete},
 		`max-key-size.*\(.*remove the cause`:                 &tikvx.Error{Code: tikvx.ErrTooLarge, Op: "commit"},
 		`--overwrite.*\(.*remove the cause`:                  &dump.NotEmptyError{},

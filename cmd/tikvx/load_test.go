@@ -77,6 +77,22 @@ func TestEmptyValuesNeedAFlagExceptInADump(t *testing.T) {
 	to.expect("", "get", "c")
 }
 
+func TestErrorOfATruncatedOrEditedDumpNamesItsRemedy(t *testing.T) {
+	t.Parallel()
+	u := cli{t: t, pd: cluster(t, sim.Config{})}
+	u.expect("", "put", "a", "1")
+	_, whole, _ := call(t, "dump", "--pd", u.pd)
+	edited := strings.Replace(whole, `"value":"1"`, `"value":"2"`, 1)
+	for text, remedy := range map[string]string{
+		whole[:len(whole)-10]: "copy the file again, or repeat the dump", edited: "on purpose, add --edited",
+	} {
+		status, _, stderr := callWith(t, text, "load", "--overwrite", "--pd", u.pd)
+		require.Equal(t, statusUsage, status)
+		require.Contains(t, stderr, remedy)
+	}
+	u.expectWithInput(edited, "loaded 1 key\n", "load", "--overwrite", "--edited")
+}
+
 func TestMaxPairAppliesToADumpOnlyIfGiven(t *testing.T) {
 	t.Parallel()
 	text := `{"tikvx_dump":1,"keys":"raw","from":"","to":"","timestamp":"1"}` + "\n" +

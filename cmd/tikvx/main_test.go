@@ -125,7 +125,9 @@ func TestErrorsAreOneLineWithHint(t *testing.T) {
 	requireErrors(t, map[string]string{
 		"get":                                `2 ^usage: tikvx get KEY \[flags\] \(see tikvx get --help\)$`,
 		"put k":                              `2 ^usage: tikvx put KEY VALUE \[flags\] \(see`,
-		"scan k":                             `2 ^usage: tikvx scan \[flags\] \(see`,
+		"scan k":                             `2 ^usage: tikvx scan \[flags\]; select keys with --prefix, or with --from`,
+		"delete-range a b":                   `2 ^usage: .*; select keys with --prefix, or with --from and --to \(see`,
+		"leases k":                           `2 ^usage: .*; select keys with --prefix \(see`,
 		"demo now":                           `2 ^usage: tikvx demo \[flags\] \(see`,
 		"serve now":                          `2 ^usage: tikvx serve \[flags\] \(see`,
 		"ping":                               `2 ^no cluster is named: give PD's address with --pd or in TIKVX_PD \(see`,

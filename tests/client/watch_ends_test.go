@@ -128,6 +128,13 @@ func TestLongPollOfAQuietRangeOutlivesGC(t *testing.T) {
 		require.ErrorIs(w, err, tikvx.ErrTooOld)
 		require.False(w, tikvx.Retryable(err))
 		require.Zero(w, position)
+		require.NotContains(w, err.Error(), "0 is the oldest")
+
+		_, err = db.WaitForChange(w.Context(), jobRange, 0)
+		for _, err := range []error{err, watchError(w, db, 0)} {
+			require.ErrorIs(w, err, tikvx.ErrTooOld)
+			require.ErrorContains(w, err, "pass the result of Client.Timestamp, or use Follow")
+		}
 
 		ctx, cancel := context.WithCancel(w.Context())
 		cancel()

@@ -19,7 +19,8 @@ func (e *environment) OpenClient(ctx context.Context, opts []app.ClientOption) (
 	})
 	var failure *app.Error
 	if errors.As(err, &failure) && strings.HasPrefix(failure.Text, "PD has no keyspace") {
-		w.fail("check", "%s: %s; list it in sim.Config.Keyspaces", e.Name(), failure.Text)
+		problem, _, _ := strings.Cut(failure.Text, ";")
+		w.fail("check", "%s: %s; list it in sim.Config.Keyspaces", e.Name(), problem)
 		w.FailNow()
 	}
 	if err == nil {
