@@ -15,5 +15,8 @@ func saveSession(ctx context.Context, db *tikvx.Client, token string, user []byt
 // claim reports whether the worker is the first to claim a job. It can be repeated after an unknown outcome.
 func claim(ctx context.Context, db *tikvx.Client, job, worker string) (bool, error) {
 	swap, err := db.Raw(tikvx.Atomic()).PutIfAbsent(ctx, []byte("claim/"+job), []byte(worker))
-	return swap.Swapped || string(swap.Previous) == worker, err
+	if err != nil {
+		return false, err
+	}
+	return swap.Swapped || string(swap.Previous) == worker, nil
 }

@@ -6,6 +6,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -79,16 +80,25 @@ func campaign(ctx context.Context, db *tikvx.Client, name string, elected chan<-
 	}, lease.TTL(ttl))
 }
 
-// writeReport writes as the leader. It repeats the write after a passing failure, because an error that the leader's
+// writeReport writes as the leader. It repeats the write after a transient error, because an error that the leader's
 // function returns while it holds the lease ends Lead.
 func writeReport(ctx context.Context, l *lease.Lease, name string) error {
+	var unknown error // a later attempt that fails does not undo one that may have committed
 	for {
 		// The transaction commits only while the lease is held, even if this process is paused in the middle.
 		err := l.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error {
 			return tx.Put([]byte(reportKey), []byte("written by "+name))
 		})
-		if ctx.Err() != nil || !tikvx.Retryable(err) && tikvx.OutcomeOf(err) != tikvx.Unknown {
-			return err
+		switch {
+		case err == nil:
+			return nil
+		case tikvx.OutcomeOf(err) == tikvx.Unknown:
+			unknown = err
+		case !tikvx.Retryable(err):
+			return cmp.Or(unknown, err)
+		}
+		if ctx.Err() != nil {
+			return cmp.Or(unknown, err)
 		}
 	}
 }

@@ -77,6 +77,9 @@ func run(ctx context.Context, raw *tikvx.Raw, out io.Writer) (err error) {
 		fmt.Fprintf(out, "%s is %s\n", kv.Key, kv.Value)
 	}
 	_, err = raw.Get(ctx, bob)
+	if err != nil && !errors.Is(err, tikvx.ErrNotFound) {
+		return err
+	}
 	fmt.Fprintf(out, "%s is gone: %t\n", bob, errors.Is(err, tikvx.ErrNotFound))
 	return elect(ctx, raw.With(tikvx.Atomic()), out)
 }
