@@ -80,11 +80,12 @@ func ExampleRaw_compareAndSwap() {
 
 	pairs, err := raw.BatchGet(ctx, [][]byte{key, []byte("session/99")})
 	fmt.Println(len(pairs), "found,", err)
-	if err := db.Raw().DeleteRange(ctx, []byte("session/08"), nil); err != nil {
+	sessions := tikvx.PrefixRange([]byte("session/"))
+	if err := db.Raw().DeleteRange(ctx, []byte("session/08"), sessions.End); err != nil {
 		fmt.Println(err)
 		return
 	}
-	it := raw.Iterator(ctx, tikvx.Reverse())
+	it := raw.Iterator(ctx, tikvx.Within(sessions), tikvx.Reverse())
 	defer it.Close()
 	it.Next()
 	fmt.Println("the last one is", string(it.Key()), it.Err())

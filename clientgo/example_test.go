@@ -23,10 +23,15 @@ func visit(ctx context.Context, c *txnkv.Client) (int, error) {
 		return 0, err
 	}
 	value, err := get(ctx, txn, "visits")
-	if err != nil && !tikverr.IsErrNotFound(err) {
+	if tikverr.IsErrNotFound(err) {
+		value = "0"
+	} else if err != nil {
 		return 0, err
 	}
-	n, _ := strconv.Atoi(value)
+	n, err := strconv.Atoi(value)
+	if err != nil {
+		return 0, err
+	}
 	if err := txn.Set([]byte("visits"), fmt.Append(nil, n+1)); err != nil {
 		return 0, err
 	}

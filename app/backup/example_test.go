@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log"
 	"os"
+	"sync"
 	"time"
 
 	"github.com/tikvx/tikvx"
@@ -31,16 +32,21 @@ func Example() {
 	check(err)
 	defer os.RemoveAll(dir)
 
-	isFollowing := make(chan struct{}, 1)
+	isFollowing := make(chan struct{})
+	signal := sync.OnceFunc(func() { close(isFollowing) })
 	opts := backup.Options{Range: tikvx.PrefixRange([]byte("user/")), OnProgress: func(p backup.Progress) {
-		if p.Segments == 1 {
-			isFollowing <- struct{}{}
+		if p.Segments > 0 {
+			signal()
 		}
 	}}
 	running, stop := context.WithCancel(ctx)
 	done := make(chan error)
 	go func() { done <- backup.Run(running, db, dir, opts) }()
-	<-isFollowing
+	select {
+	case <-isFollowing:
+	case err := <-done:
+		log.Fatal(err)
+	}
 
 	key := []byte("user/1")
 	var good tikvx.Commit

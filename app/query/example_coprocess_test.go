@@ -55,7 +55,9 @@ func ExampleCoprocess() {
 	err := db.View(ctx, func(ctx context.Context, s *app.Snapshot) error {
 		return readTable(ctx, s, []byte(sim.PlanAscending), []byte("t/"), func(response []byte) error {
 			pairs, err := sim.PlanPairs(response)
-			fmt.Printf("%d rows from %s\n", len(pairs), pairs[0].Key)
+			if len(pairs) > 0 {
+				fmt.Printf("%d rows from %s\n", len(pairs), pairs[0].Key)
+			}
 			return err
 		})
 	})
@@ -83,7 +85,10 @@ func ExamplePlanOption() {
 			if err != nil {
 				panic(err)
 			}
-			pairs, _ := sim.PlanPairs(part.Data)
+			pairs, err := sim.PlanPairs(part.Data)
+			if err != nil {
+				panic(err)
+			}
 			rows += len(pairs)
 		}
 		fmt.Println(name, rows)

@@ -132,6 +132,9 @@ func runMPP(ctx context.Context, d *query.Direct, plan []byte, ts tikvx.Timestam
 			if err = errors.Join(err, packet.Unmarshal(encoded)); err != nil {
 				return err
 			}
+			if packet.Error != nil { // the task has failed, so the result is incomplete
+				return errors.New(packet.Error.Msg)
+			}
 			consume(&packet)
 		}
 	}

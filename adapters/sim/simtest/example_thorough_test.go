@@ -24,7 +24,11 @@ func TestSeatIsSoldOnce(t *testing.T) {
 				if err != nil {
 					return nil // the other buyer has the lease
 				}
-				if _, err := db.Get(ctx, []byte("seat")); errors.Is(err, tikvx.ErrNotFound) {
+				err = db.View(ctx, func(ctx context.Context, s *tikvx.Snapshot) error {
+					_, err := s.Get(ctx, []byte("seat")) // db.Get could miss the previous holder's commit
+					return err
+				})
+				if errors.Is(err, tikvx.ErrNotFound) {
 					err = l.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error {
 						return tx.Put([]byte("seat"), []byte(buyer))
 					})
