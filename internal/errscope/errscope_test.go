@@ -5,6 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -27,8 +31,16 @@ func (l list) Is(target error) bool { return errors.Is(l[0], target) }
 func (l list) As(target any) bool   { return errors.As(l[0], target) }
 
 func TestCauseOfTheProgramIsUnchanged(t *testing.T) {
+	expired, cancel := context.WithTimeout(t.Context(), 0)
+	defer cancel()
 	require.NoError(t, errscope.Cause(t.Context()))
-	for _, own := range []error{context.Canceled, context.DeadlineExceeded, fmt.Errorf("stop: %w", fs.ErrClosed)} {
+	_, missing := os.Open(filepath.Join(t.TempDir(), "missing"))
+	_, timeout := new(net.Dialer).DialContext(expired, "unix", filepath.Join(t.TempDir(), "socket"))
+	for _, own := range []error{
+		context.Canceled, context.DeadlineExceeded, fmt.Errorf("stop: %w", fs.ErrClosed),
+		missing, timeout, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED},
+	} {
+		require.Error(t, own)
 		require.True(t, causeOf(own) == own, own)
 	}
 }
@@ -65,4 +77,17 @@ func TestCauseShowsOnlyTheProgramsErrorsToAnInterface(t *testing.T) {
 	var timeout interface{ Timeout() bool }
 	require.ErrorAs(t, err, &timeout)
 	require.Same(t, own, timeout)
+}
+
+// missingRow is an error of the program that stands for a code.
+type missingRow string
+
+func (m missingRow) Error() string      { return string(m) }
+func (missingRow) Is(target error) bool { return target == app.ErrNotFound }
+
+func TestCauseHidesACodeThatAMethodMatches(t *testing.T) {
+	for _, cause := range []error{missingRow("no such user"), list{app.ErrNotFound}} {
+		require.ErrorIs(t, cause, app.ErrNotFound)
+		require.NotErrorIs(t, causeOf(cause), app.ErrNotFound)
+	}
 }
