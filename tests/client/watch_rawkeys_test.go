@@ -128,3 +128,29 @@ func TestLongValuesHardlyDelayALargeWatch(t *testing.T) {
 	require.Equal(t, plainScans+256, scans)
 	require.Less(t, took, plainTime+1100*time.Millisecond, "at most one more interval of resolved timestamps")
 }
+
+func TestLongPollsSampleLittleAndLeaveAWatchItsPages(t *testing.T) {
+	t.Parallel()
+	runAtEpoch(t, sim.Config{LongValuesInRawScans: true}, func(w *simtest.World, db *tikvx.Client) {
+		before := freshTS(w, db)
+		w.NoErr(db.Update(w.Context(), func(_ context.Context, tx *tikvx.Txn) error {
+			for n := range 400 {
+				w.NoErr(tx.Put(fmt.Appendf(nil, "j/%05d", n), make([]byte, 300)))
+			}
+			return nil
+		}))
+		scans, job, poller := 0, tikvx.SingleKey(b("j/00001")), w.Client("poller")
+		w.Do(func(w *sim.World) { intercept(w, "poller", ports.VerbRawScan, func(*sim.Exchange) { scans++ }) })
+		const polls = 32
+		for range polls {
+			w.NoErr(errorOf(poller.WaitForChange(w.Context(), job, before)))
+		}
+		require.Equal(w, polls*(1+8), scans)
+
+		time.Sleep(time.Second) // the stores end the subscriptions
+		w.NoErr(w.Client("raw").Raw().Put(w.Context(), b("leader"), b("a")))
+		ctx, cancel := context.WithTimeout(w.Context(), 5*time.Second)
+		defer cancel()
+		require.ErrorIs(w, loopError(poller.Watch(ctx, job, before)), tikvx.ErrMisuse)
+	})
+}
