@@ -175,3 +175,14 @@ func TestValuesAfterASecretAreShown(t *testing.T) {
 	_, _, stderr = call(t, "ping", "--keyspace", "productionshop")
 	require.Contains(t, stderr, `"productionshop"`)
 }
+
+func TestPromptShowsBothBoundsButNoSecret(t *testing.T) {
+	t.Setenv(endpointsVariable, cluster(t, sim.Config{}))
+	const query = "/feed?page_token=hunter2hunter2"
+	_, _, stderr := callWith(t, "\n", "delete-range", "--from=a"+query, "--to=z"+query)
+	require.Contains(t, stderr,
+		"from a/feed?page_token[secret not shown] to before z/feed?page_token[secret not shown] in the cluster")
+
+	_, _, stderr = callWith(t, "\n", "delete-range", "--from=a?token=hunt to before seek")
+	require.Contains(t, stderr, "from a?token[secret not shown] to the last key")
+}
