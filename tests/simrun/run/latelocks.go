@@ -11,7 +11,7 @@ import (
 // expires. There are two kinds:
 //
 //   - A pessimistic lock request that the client has abandoned. PessimisticRollback never leaves a record.
-//   - A prewrite that its BatchRollback has overtaken, if another transaction has committed the key at exactly this
+//   - A prewrite that was in flight at its BatchRollback, if another transaction has committed the key at exactly this
 //     transaction's start_ts. TiKV then writes no rollback record (check_txn_status.rs: make_rollback).
 type lateLocks map[lockID]lateLock
 
@@ -31,6 +31,19 @@ const (
 	rollbackUnrecorded
 	prewrittenLate
 )
+
+// onPrewriteSubmitted withdraws the excuse for the keys that are already rolled back, since this prewrite was not in
+// flight at their rollback.
+func (l lateLocks) onPrewriteSubmitted(q *ports.PrewriteRequest) {
+	if len(l) == 0 {
+		return
+	}
+	for i := range q.Mutations {
+		if id := (lockID{q.StartTS, string(q.Mutations[i].Key)}); l[id] == rollbackUnrecorded || l[id] == prewrittenLate {
+			delete(l, id)
+		}
+	}
+}
 
 // onUnanswered records a request whose client gets no response.
 func (l lateLocks) onUnanswered(req ports.Request) {

@@ -9,34 +9,45 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// A lock is excused only if its prewrite has followed a rollback that the store could not record.
+// A lock is excused only if its prewrite was in flight at a rollback that the store could not record.
 func TestOnlyAnUnrecordedRollbackExcusesAPrewrite(t *testing.T) {
 	const committed = 10
 	key := []byte("k")
 	for _, c := range []struct {
-		name               string
-		start              ports.Timestamp
-		rollsBack, excused bool
+		name                         string
+		start                        ports.Timestamp
+		inFlight, rollsBack, excused bool
 	}{
-		{"the start_ts is another commit_ts", committed, true, true},
-		{"no rollback", committed, false, false},
-		{"a recorded rollback", committed + 1, true, false},
+		{"the start_ts is another commit_ts", committed, true, true, true},
+		{"submitted after the rollback", committed, false, true, false},
+		{"no rollback", committed, true, false, false},
+		{"a recorded rollback", committed + 1, true, true, false},
 	} {
 		var engine mvcc.Engine
 		late := lateLocks{}
-		prewrite := func(start ports.Timestamp) {
+		submit := func(start ports.Timestamp) (execute func()) {
 			q := &ports.PrewriteRequest{StartTS: start, Primary: key, Mutations: []ports.Mutation{{Key: key, Value: key}}}
-			engine.Prewrite(q, new(ports.PrewriteReply))
-			late.onExecuted(q, &engine)
+			late.onPrewriteSubmitted(q)
+			return func() {
+				engine.Prewrite(q, new(ports.PrewriteReply))
+				late.onExecuted(q, &engine)
+			}
 		}
-		prewrite(5)
+		submit(5)()
 		engine.Commit(&ports.CommitRequest{StartTS: 5, CommitTS: committed, Keys: [][]byte{key}}, new(ports.CommitReply))
+		var execute func()
+		if c.inFlight {
+			execute = submit(c.start)
+		}
 		if c.rollsBack {
 			q := &ports.BatchRollbackRequest{StartTS: c.start, Keys: [][]byte{key}}
 			engine.BatchRollback(q, new(ports.BatchRollbackReply))
 			late.onExecuted(q, &engine)
 		}
-		prewrite(c.start)
+		if !c.inFlight {
+			execute = submit(c.start)
+		}
+		execute()
 		require.Equal(t, c.excused, late.isLate(c.start, key), c.name)
 		require.Equal(t, c.start == committed, engine.Lock(key) != nil, c.name)
 	}
