@@ -1,6 +1,7 @@
 package app
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"testing"
@@ -120,6 +121,9 @@ func TestOutcomeOfUnwrapsErrors(t *testing.T) {
 	unknown := &Error{Code: ErrUnavailable, Outcome: Unknown}
 	committed := &Error{Code: ErrFinished, Outcome: Committed}
 	foreign := errors.New("not enough money")
+	ctx, cancel := context.WithCancelCause(t.Context())
+	cancel(unknown)
+	cancelled := driverError(ctx, "get", Aborted, ctx.Err())
 	for _, tt := range []struct {
 		err   error
 		want  Outcome
@@ -142,6 +146,17 @@ func TestOutcomeOfUnwrapsErrors(t *testing.T) {
 		{errorList{nil}, Aborted, false},
 		{errorList{nil, unknown}, Unknown, false},
 		{errorList{nil, aborted}, Aborted, true},
+		{linkedErrors{unknown, foreign}, Unknown, false},
+		{linkedErrors{foreign, unknown}, Unknown, false},
+		{linkedErrors{aborted, fmt.Errorf("wrapped: %w", unknown), aborted}, Unknown, false},
+		{fmt.Errorf("wrapped: %w", linkedErrors{aborted, linkedErrors{foreign, unknown}}), Unknown, false},
+		{linkedErrors{aborted, foreign}, Aborted, true},
+		{linkedErrors{cancelled, foreign}, Aborted, false},
+		{linkedErrors{&Error{Code: ErrThrottled, Outcome: Aborted, Err: withoutCodes(unknown)}}, Aborted, true},
+		{attemptErrors{unknown, context.DeadlineExceeded}, Unknown, false},
+		{attemptErrors{aborted, unknown, aborted}, Unknown, false},
+		{attemptErrors{aborted, committed, aborted}, Unknown, false},
+		{attemptErrors{aborted, context.DeadlineExceeded}, Aborted, true},
 	} {
 		require.Equal(t, tt.want, OutcomeOf(tt.err), "%v", tt.err)
 		require.Equal(t, tt.retry, Retryable(tt.err), "%v", tt.err)
@@ -161,3 +176,26 @@ type errorList []error
 
 func (errorList) Error() string     { return "list" }
 func (l errorList) Unwrap() []error { return l }
+
+// linkedErrors matches its first error and unwraps to the others, like the chain of go-multierror.
+type linkedErrors []error
+
+func (linkedErrors) Error() string          { return "list" }
+func (l linkedErrors) Is(target error) bool { return errors.Is(l[0], target) }
+func (l linkedErrors) As(target any) bool   { return errors.As(l[0], target) }
+
+func (l linkedErrors) Unwrap() error {
+	if len(l) == 1 {
+		return nil
+	}
+	return l[1:]
+}
+
+// attemptErrors matches all of its errors and unwraps to the last, like the error of retry-go.
+type attemptErrors []error
+
+func (attemptErrors) Error() string            { return "attempts" }
+func (a attemptErrors) Is(target error) bool   { return errors.Is(errorList(a), target) }
+func (a attemptErrors) As(target any) bool     { return errors.As(errorList(a), target) }
+func (a attemptErrors) Unwrap() error          { return a[len(a)-1] }
+func (a attemptErrors) WrappedErrors() []error { return a }
