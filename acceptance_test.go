@@ -74,11 +74,11 @@ func TestContextComesFirst(t *testing.T) {
 	inMemory := map[string][]string{
 		"Client": {
 			"SnapshotAt", "Raw", "Usage", "Admin", "FlightRecord", "Health", "CachedRegions", "Limits", "Waiting", "Keyspace",
-			"Done",
+			"Done", "String", "GoString",
 		},
 		"Txn": {
 			"StartTS", "ID", "Len", "Size", "Put", "Insert", "Delete", "Savepoint", "AssertExists", "AssertAbsent",
-			"Finished", "Snapshot", "Mark", "Written", "Writes", "Configure", "ReadOnly",
+			"Finished", "Snapshot", "Mark", "Written", "Writes", "Configure", "ReadOnly", "String", "GoString",
 		},
 		"Snapshot": {"TS", "With"},
 		"Raw":      {"With", "WithParallel", "Limits"},

@@ -15,7 +15,8 @@ import (
 // KeyRange is the key range [Start, End). An empty Start means the first key, and an empty End means no upper bound.
 type KeyRange = ports.KeyRange
 
-// PrefixRange returns the range of the keys that begin with prefix.
+// PrefixRange returns the range of the keys that begin with prefix. An empty prefix gives all keys, so check a prefix
+// that comes from input before you pass its range to a DeleteRange.
 func PrefixRange(prefix []byte) KeyRange {
 	return KeyRange{Start: bytes.Clone(prefix), End: key.PrefixEnd(prefix)}
 }

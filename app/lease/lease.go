@@ -44,6 +44,12 @@ type Lease struct {
 	unknownBound ports.Timestamp
 }
 
+// String returns a fixed text, so that printing a lease does not read the state that other goroutines change.
+func (*Lease) String() string { return "lease.Lease" }
+
+// GoString is [Lease.String] for the verb %#v.
+func (l *Lease) GoString() string { return l.String() }
+
 // hold returns the lease for a record that was committed at acquired, by an attempt that started at began.
 func hold(db *app.Client, record *Holder, ttl time.Duration, acquired ports.Timestamp, began time.Time) *Lease {
 	l := &Lease{

@@ -28,6 +28,12 @@ func NewResultCache(bytes int) *ResultCache {
 	return &ResultCache{capacity: bytes, byKey: map[copr.Key]*list.Element{}}
 }
 
+// String returns a fixed text, so that printing a cache does not read the state that other goroutines change.
+func (*ResultCache) String() string { return "query.ResultCache" }
+
+// GoString is [ResultCache.String] for the verb %#v.
+func (c *ResultCache) GoString() string { return c.String() }
+
 // add stores an entry in place of any entry with the same key.
 func (c *ResultCache) add(e *copr.Entry) {
 	c.mu.Lock()

@@ -2,10 +2,12 @@ package client_test
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"runtime/debug"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -17,6 +19,8 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/embed"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/backup"
+	"github.com/tikvx/tikvx/app/lease"
+	"github.com/tikvx/tikvx/app/query"
 )
 
 // funcHandler is a log handler that calls handle for each record of at least its level.
@@ -204,5 +208,30 @@ func TestFailedOpenWaitsForQueuedLogRecords(t *testing.T) {
 		}, app.WithLogger(slow))
 		require.ErrorIs(t, err, app.ErrUnavailable)
 		require.EqualValues(t, 3, written.Load())
+	})
+}
+
+// Package fmt iterates over the maps in a struct without their mutex, and a concurrent write then ends the process.
+func TestPrintingAHandleReadsNoMap(t *testing.T) {
+	t.Parallel()
+	runOnWall(t, sim.Config{}, func(t *testing.T, _ *sim.Wall, db *app.Client) {
+		tx, err := beginAndLock(t.Context(), db, "k")
+		require.NoError(t, err)
+		held, err := lease.Acquire(t.Context(), db, b("leader"))
+		require.NoError(t, err)
+		s := db.SnapshotAt(tx.StartTS(), app.CacheReads())
+		hold, err := s.Hold(t.Context())
+		require.NoError(t, err)
+		for _, handle := range []any{
+			db, tx, held, s, hold, db.Raw(), db.Admin(), tx.Savepoint(), query.NewDirect(db), query.NewResultCache(1 << 10),
+		} {
+			var out strings.Builder
+			fmt.Fprintf(&out, "%v %+[1]v %#[1]v", handle)
+			slog.New(slog.NewTextHandler(&out, nil)).Info("m", "handle", handle)
+			slog.New(slog.NewJSONHandler(&out, nil)).Info("m", "handle", handle)
+			require.NotContains(t, out.String(), "map[", "%T", handle)
+		}
+		require.NoError(t, held.Release(t.Context()))
+		require.NoError(t, tx.Rollback(t.Context()))
 	})
 }

@@ -278,3 +278,22 @@ func TestUpdateRetriesAfterAnyConflictOfItsTransaction(t *testing.T) {
 		})
 	}
 }
+
+// Web frameworks pass a context of their own type, which the function asserts. The client has no hooks, which derive
+// a context.
+func TestEachAttemptOfUpdateGetsTheCallersContext(t *testing.T) {
+	t.Parallel()
+	type request struct{ context.Context }
+	runOnWall(t, sim.Config{}, func(t *testing.T, _ *sim.Wall, db *app.Client) {
+		own, attempts := &request{t.Context()}, 0
+		require.NoError(t, db.Update(own, func(got context.Context, tx *app.Txn) error {
+			attempts++
+			require.True(t, got == own, "attempt %d", attempts)
+			if attempts < 3 {
+				require.NoError(t, put(t.Context(), db, "seat", "Bob"))
+			}
+			return tx.Put(b("seat"), b("Ada"))
+		}))
+		require.Equal(t, 3, attempts)
+	})
+}

@@ -28,6 +28,8 @@ var (
 func methodRows() map[string]row {
 	rows := map[string]row{
 		"Client.Keyspace": constant, "Client.Limits": constant, "Raw.Limits": constant, "Admin.ClusterID": constant,
+		"Client.String": constant, "Txn.String": constant, "Lease.String": constant,
+		"Client.GoString": constant, "Txn.GoString": constant, "Lease.GoString": constant,
 
 		"Client.Admin": makesView, "Client.Raw": makesView, "Raw.With": makesView, "Raw.WithParallel": makesView,
 		"Admin.Raw": makesView, "Admin.WithParallel": makesView, "Snapshot.With": makesView, "Txn.Savepoint": makesView,
