@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/internal/dumpfile"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -94,8 +95,7 @@ func (c *copier) hasSameChanges(ctx context.Context, x rollback) (bool, error) {
 		if s.after > reached {
 			return false, nil
 		}
-		isEqual, err := c.matches(ctx, x.objects[s][0], func(w io.Writer) error { return c.r.encodeAgain(ctx, f, s, w) })
-		if !isEqual {
+		if isEqual, err := c.hasSameSegment(ctx, f, s, x.objects[s][0]); !isEqual {
 			return false, err
 		}
 		reached = max(reached, s.through)
@@ -103,11 +103,32 @@ func (c *copier) hasSameChanges(ctx context.Context, x rollback) (bool, error) {
 	return reached >= x.Copied, nil
 }
 
-// encodeAgain writes the text that a segment with the bounds of s would have. It takes the watched changes from the
+// hasSameSegment reports whether the folder has the changes of the segment s in the object o, which may or may not be
+// exact. An inexact first line is about as much longer as a small row, so its size could pass for that of an exact
+// segment with a lost write. It therefore counts only if the job would write such a line too.
+func (c *copier) hasSameSegment(ctx context.Context, f *folder, s entry, o Object) (bool, error) {
+	_, compared := c.r.divide()
+	isEqual, _, err := c.matches(ctx, o, func(w io.Writer) error {
+		return c.r.encodeAgain(ctx, f, s, compared, beginSegment(w, c.r.job, s, nil))
+	})
+	if isEqual || err != nil || compared == nil {
+		return isEqual, err
+	}
+	isEqual, isRead, err := c.matches(ctx, o, func(w io.Writer) error {
+		return c.r.encodeAgain(ctx, f, s, compared, beginSegment(w, c.r.job, s, compared))
+	})
+	if !isEqual || isRead {
+		return isEqual, err
+	}
+	isUnchanged, err := c.r.provesUnchanged(ctx, compared.keys, s)
+	return !isUnchanged && err == nil, err
+}
+
+// encodeAgain writes the rows that a segment with the bounds of s would have. It takes the watched changes from the
 // folder, and the compared keys from the source, since the folder has them only as of other times.
-func (r *runner) encodeAgain(ctx context.Context, f *folder, s entry, w io.Writer) error {
-	_, compared := r.divide()
-	rows := beginSegment(w, r.job, s, compared)
+func (r *runner) encodeAgain(
+	ctx context.Context, f *folder, s entry, compared *comparison, rows *dumpfile.ChangeWriter,
+) error {
 	add := func(c Change) error {
 		if compared != nil && compared.keys.Contains(c.Key) {
 			return nil
@@ -131,21 +152,22 @@ func (r *runner) encodeAgain(ctx context.Context, f *folder, s entry, w io.Write
 }
 
 // matches reports whether an object has the text that write produces. If the object is encrypted, or the job may not
-// read it, the size decides. That size differs if another version of Go has compressed the object.
-func (c *copier) matches(ctx context.Context, o Object, write func(io.Writer) error) (bool, error) {
+// read it, the size decides, and isRead is false. That size differs if another version of Go has compressed the object.
+func (c *copier) matches(ctx context.Context, o Object, write func(io.Writer) error) (isEqual, isRead bool, err error) {
 	if o.isEncrypted() {
-		return c.matchesEncrypted(o, write)
+		isEqual, err = c.matchesEncrypted(o, write)
+		return isEqual, false, err
 	}
 	own, stored := sha256.New(), sha256.New()
 	file := countingWriter{w: io.Discard}
 	if err := compress(&file, func(w io.Writer) error { return write(io.MultiWriter(w, own)) }); err != nil {
-		return false, err
+		return false, false, err
 	}
 	body, err := c.Store.Open(ctx, o.Name)
 	if errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist) {
-		return file.size == o.Size, nil
+		return file.size == o.Size, false, nil
 	} else if err != nil {
-		return false, err
+		return false, false, err
 	}
 	defer body.Close()
 	source := &errorRecorder{Reader: body}
@@ -153,7 +175,7 @@ func (c *copier) matches(ctx context.Context, o Object, write func(io.Writer) er
 	if err == nil {
 		_, err = io.Copy(stored, text)
 	}
-	return err == nil && bytes.Equal(own.Sum(nil), stored.Sum(nil)), source.err // a damaged object differs
+	return err == nil && bytes.Equal(own.Sum(nil), stored.Sum(nil)), true, source.err // a damaged object differs
 }
 
 func (c *copier) matchesEncrypted(o Object, write func(io.Writer) error) (bool, error) {

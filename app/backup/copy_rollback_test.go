@@ -107,6 +107,37 @@ func TestFolderThatWentBackAloneStaysRestorable(t *testing.T) {
 	})
 }
 
+// The old subfolder has exact and inexact segments, although the cluster's keys are the same throughout.
+func TestRollbackIsComparedWithBothKindsOfSegments(t *testing.T) {
+	for _, cause := range []string{"a key comes and goes", "the proof fails"} {
+		forEachAccess(t, func(t *testing.T, _ *memStore, opts *CopyOptions) {
+			simulate(t, sim.Config{}, func(w *world) {
+				w.opts.Copy = opts
+				w.copyOnce()
+				snapshot := w.disk.copy()
+				w.write(data{"a": "1"})
+				w.copyOnce()
+				remove, mismatches := func() {}, 0
+				if cause == "the proof fails" {
+					remove = w.onRecordScan(func(x *sim.Exchange) { x.AnswerMalformed() })
+					if !strings.Contains(t.Name(), "readable") {
+						mismatches = 1 // by its size, the object might as well be an exact segment with a lost write
+					}
+				} else {
+					w.write(data{"r": "1"})
+					w.write(data{"r": deleted})
+				}
+				w.copyOnce()
+				remove()
+				w.disk.restore(snapshot)
+				w.copyOnce()
+				require.Contains(w, w.logged(), moveWarning)
+				require.EqualValues(w, mismatches, w.progress().FolderMismatches)
+			})
+		})
+	}
+}
+
 func TestPassingReadErrorOnlyDelaysTheComparison(t *testing.T) {
 	simulateCopy(t, func(w *world, _ *memStore) {
 		w.copyOnce()
@@ -137,7 +168,7 @@ func (s breakingStore) Open(context.Context, string) (io.ReadCloser, error) {
 
 func TestBrokenDownloadIsNoDifference(t *testing.T) {
 	c := copier{CopyOptions: &CopyOptions{Store: breakingStore{head: []byte(fastGzipHeader)}}}
-	_, err := c.matches(t.Context(), Object{}, func(io.Writer) error { return nil })
+	_, _, err := c.matches(t.Context(), Object{}, func(io.Writer) error { return nil })
 	require.ErrorIs(t, err, errOutage)
 }
 

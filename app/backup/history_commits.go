@@ -14,8 +14,9 @@ import (
 // commitList summarises the changes of a segment that have their true commit timestamps.
 type commitList struct {
 	entry
-	compared *comparison
-	commits  []commitSum
+	// isBlind is set if the segment has compared all keys of the backup, and so shows no commit.
+	isBlind bool
+	commits []commitSum
 }
 
 // commitSum is the sum of the hashes of the changes at one timestamp, which may come in any order.
@@ -49,10 +50,11 @@ func (h historyCheck) checkCommits(ctx context.Context, after, through ports.Tim
 func (h historyCheck) readCommits(ctx context.Context, s, span entry, seed maphash.Seed) (commitList, error) {
 	l := commitList{entry: s}
 	err := h.read(ctx, s, func(r *fileReader) error {
-		l.compared = r.segment.compared
+		compared := r.segment.compared
+		l.isBlind = compared != nil && sameRange(compared.keys, h.keys)
 		return dumpfile.Drain(r, func(p dumpfile.Pair) error {
 			at := r.segment.timestamp
-			if !span.has(at) || !h.selected.Contains(p.Key) || l.compared != nil && l.compared.keys.Contains(p.Key) {
+			if !span.has(at) || !h.selected.Contains(p.Key) || compared != nil && compared.keys.Contains(p.Key) {
 				return nil
 			}
 			if n := len(l.commits); n == 0 || l.commits[n-1].at != at {
@@ -66,11 +68,10 @@ func (h historyCheck) readCommits(ctx context.Context, s, span entry, seed mapha
 	return l, err
 }
 
-// contradicts reports whether two lists of the same keys differ in the time that they share.
+// contradicts reports whether two lists differ in the time that they share. Keys that only one segment has compared
+// have no commits in the other, which has proven them unchanged.
 func (l commitList) contradicts(other commitList) bool {
-	a, b := l.compared, other.compared
-	hasSameKeys := a == nil && b == nil || a != nil && b != nil && sameRange(a.keys, b.keys)
-	return hasSameKeys && !slices.Equal(l.within(other.entry), other.within(l.entry))
+	return !l.isBlind && !other.isBlind && !slices.Equal(l.within(other.entry), other.within(l.entry))
 }
 
 func (l commitList) within(s entry) []commitSum {

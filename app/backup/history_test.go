@@ -142,6 +142,16 @@ func TestMixedCopyHidesNoWrite(t *testing.T) {
 	}
 }
 
+func TestExactSegmentContradictsAComparedOne(t *testing.T) {
+	var b builder
+	files, _ := b.build("own", nil)
+	b.record(files, history{15: "b", 16: "b"}, 20)
+	exact, last := entry{segmentKind, 1, 30}, app.Change{Key: []byte("b"), Value: []byte("16"), CommitTS: 16}
+	files[exact.name()] = &fstest.MapFile{Data: b.zip(segmentText("own", exact, nil, []app.Change{last}))}
+	_, err := countChanges(files, ChangesOptions{})
+	require.ErrorIs(t, err, ErrDiverged)
+}
+
 func TestBrokenHistoryStillContradictsTheOther(t *testing.T) {
 	for _, second := range []history{nil, {15: "b"}} {
 		for _, isMissing := range []bool{false, true} {

@@ -21,6 +21,8 @@ const noRawBackup = `raw keys have no continuous backup; save them with "tikvx d
 
 const copyURLForm = "s3://BUCKET/PREFIX (for a service other than AWS, also set AWS_ENDPOINT_URL_S3)"
 
+const folderRemedy = "check the folder's path and permissions, and that its disk is mounted"
+
 // urlPattern matches a URL of any scheme. A single letter is a drive on Windows.
 var urlPattern = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9+.-]+://`)
 
@@ -85,7 +87,7 @@ func openBackupFolder(cmd *cobra.Command, dir string) (fs.FS, error) {
 		return nil, usageError(`--identity is only for a URL; decrypt downloaded objects with "age -d"`)
 	}
 	if err != nil {
-		return nil, usageError(err.Error())
+		return nil, usageError(err.Error() + "; " + folderRemedy)
 	}
 	return os.DirFS(dir), nil
 }
@@ -158,7 +160,8 @@ func explainBackup(dir string, err error) error {
 	case errors.Is(err, backup.ErrNoBackup) && s3store.IsURL(dir):
 		return usageError(text("; " + lastNoteRemedy))
 	case errors.Is(err, backup.ErrNoBackup):
-		return usageError(text(""))
+		return usageError(text("; " + folderRemedy + `; to start a new backup, use "tikvx backup run" on an empty ` +
+			"folder, without --existing"))
 	case errors.Is(err, backup.ErrOtherSource):
 		return usageError(text(`; "tikvx backup status" shows what it backs up; use a new folder for this source`))
 	case errors.Is(err, backup.ErrInexact):
@@ -174,7 +177,9 @@ func explainBackup(dir string, err error) error {
 		return errors.New(text("; " + metadataRemedy(file.Name)))
 	case errors.Is(err, backup.ErrDamaged):
 		return errors.New(text(`; "tikvx backup status --verify" lists the times that can still be restored`))
-	case errors.Is(err, backup.ErrInUse), errors.Is(err, backup.ErrFolderLost):
+	case errors.Is(err, backup.ErrInUse):
+		return errors.New(text("; stop that job first, or give this one a folder of its own"))
+	case errors.Is(err, backup.ErrFolderLost):
 		return errors.New(text(""))
 	}
 	return err

@@ -21,7 +21,7 @@ func (f *backupExportFlags) noteEarlier(t *target, export *dump.Header) {
 		return
 	}
 	// Every other cause makes a segment compare the backup's whole range.
-	t.note(`the range can contain keys that begin with "r", of which the backup has only periodic snapshots, `+
+	t.note(`keys that begin with "r" may have existed at that time, and the backup has only periodic snapshots of them, `+
 		"so the exported data is from %v earlier", early)
 	t.note("%s", f.exactAdvice())
 }

@@ -17,9 +17,24 @@ import (
 	"github.com/tikvx/tikvx/app/backup"
 )
 
+func TestRestoreOfAllKeysKeepsEarlierCommits(t *testing.T) {
+	t.Parallel()
+	f := newBackupFixture(t, sim.Config{})
+	_, stop := f.start("--all", "--every", "1h")
+	f.expect("", "put", "user/2", "good")
+	good := f.now()
+	f.expect("", "put", "user/1", "bug")
+	restore := []string{"--at", good, "--yes", "--pd", f.pd}
+	f.expectBackup(statusUsage, "this point in time yet: .* wait .* try again", "restore", restore...)
+	stop()
+	f.expectBackup(0, "at timestamp "+good, "restore", restore...)
+	f.expect("user/2\tgood\n", "scan")
+}
+
 func TestBackupOfAllKeysNamesTheFlagsOfAnExactRestore(t *testing.T) {
 	t.Parallel()
 	f := newBackupFixture(t, sim.Config{})
+	f.expect("", "put", "room/1", "free")
 	f.expect("", "put", "user/1", "ada")
 	_, stop := f.start("--all", "--every", "1h")
 	f.expect("", "put", "order/1", "paid")
@@ -39,7 +54,7 @@ func TestBackupOfAllKeysNamesTheFlagsOfAnExactRestore(t *testing.T) {
 	for _, part := range []string{"--to=r", "--from=s"} {
 		f.expectBackup(0, "at timestamp "+good, "restore", "--at", good, part, "--yes", "--pd", f.pd)
 	}
-	f.expect("order/1\tpaid\nuser/1\tada\n", "scan")
+	f.expect("order/1\tpaid\nroom/1\tfree\nuser/1\tada\n", "scan")
 }
 
 func TestBackupRefusalOfAnEarlierTimeNamesTheSameFlags(t *testing.T) {

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -17,6 +19,11 @@ func TestCommandsExplainRawKeysInAWatchedRegion(t *testing.T) {
 	status, _, stderr := call(t, "put", "config", "v", "--pd", f.pd)
 	require.Zero(t, status, stderr)
 	f.expectBackup(statusUsage, "(?m)^tikvx: the range is "+reason, "run", "--prefix", "config", "--pd", f.pd)
+	_, _, stderr = call(t, "backup", "run", f.dir, "--prefix", "config", "--pd", f.pd)
+	remedy := regexp.MustCompile(`run "tikvx (barriers delete backup-\w+)"`).FindStringSubmatch(stderr)
+	require.NotNil(t, remedy, stderr)
+	status, _, stderr = call(t, append(strings.Fields(remedy[1]), "--yes", "--pd", f.pd)...)
+	require.Zero(t, status, stderr)
 
 	status, _, stderr = call(t, "watch", "--prefix", "config", "--pd", f.pd)
 	require.Equal(t, statusUsage, status)

@@ -222,7 +222,7 @@ func TestBackupServesMetricsAndRejectsOtherWriters(t *testing.T) {
 		require.NoError(t, errors.Join(err, resp.Body.Close()))
 		require.Contains(t, string(text), "\n# TYPE tikvx_backup_position_age_seconds gauge\n")
 	}
-	f.expectBackup(statusFailed, "another backup is writing", "run", "--prefix", "user/", "--pd", f.pd)
+	f.expectBackup(statusFailed, "another backup is writing.*; stop that job", "run", "--prefix", "user/", "--pd", f.pd)
 	stop()
 	before := f.files("*")
 	f.expectBackup(statusUsage, "another source", "run", "--all", "--pd", f.pd)
@@ -266,7 +266,7 @@ func TestBackupRejectsBadInput(t *testing.T) {
 		"restore FOREIGN --pd PD -o -":          `--output needs a file`,
 		"changes FOREIGN":                       `not a backup`,
 		"changes FOREIGN --since 1h --until 2h": `--until is before --since`,
-		"run NEW --all --pd PD --existing":      `an existing backup is required`,
+		"run NEW --all --pd PD --existing":      `an existing backup is required; .* is mounted; .* without --existing`,
 		"run --all":                             `usage: tikvx backup run DIR`,
 		"run NEW --pd PD":                       `no range is named`,
 		"run NEW --all":                         `no cluster is named`,
@@ -281,7 +281,7 @@ func TestBackupRejectsBadInput(t *testing.T) {
 		"run NEW --all --pd RAW --raw":          `raw keys have no continuous backup`,
 		"run FOREIGN --all --pd PD":             `not a backup`,
 		"run FILE --all --pd PD":                `is not a folder`,
-		"status NEW":                            regexp.QuoteMeta(f.dir),
+		"status NEW":                            regexp.QuoteMeta(f.dir) + `.*; check the folder's path`,
 		"status FOREIGN":                        `not a backup`,
 		"status FOREIGN --max-age soon":         `--max-age: not a valid time`,
 		"export FOREIGN":                        `not a backup`,
