@@ -93,120 +93,126 @@ func record(p person) string {
 	return string(text)
 }
 
+var (
+	names, large    = [2]string{odd, odd + "\x00"}, strings.Repeat(odd, 2<<10)
+	oldBob, newBobs = person{"", "<\u2028\ufffd>", ""}, [2]person{{"", "\x00", "Oslo"}, {"", "", "\x00"}}
+)
+
+// recipes lists for each recipe the data at the start, the call of each caller, and a model of that call.
+var recipes = map[string]struct {
+	start contents
+	call  func(ctx context.Context, db *tikvx.Client, caller int) error
+	apply func(data contents, caller int) bool
+}{
+	"move": {
+		contents{odd: "value"},
+		func(ctx context.Context, db *tikvx.Client, i int) error { // the first caller moves the key onto itself
+			return move(ctx, db, []byte(odd), []byte(names[i]))
+		},
+		func(data contents, i int) bool {
+			value, found := data[odd]
+			delete(data, odd)
+			data[names[i]] = value
+			return found
+		},
+	},
+	"putOnce": {
+		contents{},
+		func(ctx context.Context, db *tikvx.Client, i int) error {
+			_, err := putOnce(ctx, db, []byte(strings.Repeat("\xff", db.Limits().Key)), []byte(names[i]))
+			return err
+		},
+		func(data contents, i int) bool {
+			data[strings.Repeat("\xff", 7279)] = names[i]
+			return true
+		},
+	},
+	"nextNumber": {
+		contents{odd: "-1"},
+		func(ctx context.Context, db *tikvx.Client, _ int) error {
+			_, err := nextNumber(ctx, db, []byte(odd))
+			return err
+		},
+		func(data contents, _ int) bool {
+			n, err := strconv.Atoi(data[odd])
+			data[odd] = strconv.Itoa(n + 1)
+			return err == nil
+		},
+	},
+	"importRows": { // the rows need several flushes, and both sources have one key twice
+		contents{},
+		func(ctx context.Context, db *tikvx.Client, i int) error {
+			return importRows(ctx, db, stream(large+names[i], nil, names[i], "a", "b", "c", "a"))
+		},
+		func(data contents, i int) bool {
+			for _, key := range []string{names[i], "a", "b", "c"} {
+				data[key] = large + names[i]
+			}
+			return true
+		},
+	},
+	"importRows from a broken source": {
+		contents{},
+		func(ctx context.Context, db *tikvx.Client, i int) error {
+			return importRows(ctx, db, stream(large, io.ErrUnexpectedEOF, names[i], "a", "b", "c"))
+		},
+		func(contents, int) bool { return false },
+	},
+	"updateWithin": {
+		contents{odd: "+"},
+		func(ctx context.Context, db *tikvx.Client, i int) error {
+			timeout := []time.Duration{2 * time.Millisecond, time.Second}[i]
+			return updateWithin(ctx, db, timeout, func(ctx context.Context, tx *tikvx.Txn) error {
+				v, err := tx.Get(ctx, []byte(odd))
+				if err != nil {
+					return err
+				}
+				return tx.Put([]byte(odd), fmt.Append(v, i))
+			})
+		},
+		func(data contents, i int) bool {
+			data[odd] += fmt.Sprint(i)
+			return true
+		},
+	},
+	"setEmail": {
+		contents{string(users.Key(odd)): "old", string(emails.Key("old")): odd},
+		func(ctx context.Context, db *tikvx.Client, i int) error { return setEmail(ctx, db, names[i], odd) },
+		func(data contents, i int) bool {
+			_, taken := data[string(emails.Key(odd))]
+			delete(data, string(emails.Key(data[string(users.Key(names[i]))])))
+			data.set(users.Key(names[i]), odd)
+			data.set(emails.Key(odd), names[i])
+			return !taken
+		},
+	},
+	"savePerson": {
+		contents{string(people.Key("")): record(oldBob), string(oldBob.indexKey()): string(people.Key(""))},
+		func(ctx context.Context, db *tikvx.Client, i int) error { return savePerson(ctx, db, newBobs[i]) },
+		func(data contents, i int) bool {
+			clear(data)
+			data.set(people.Key(""), record(newBobs[i]))
+			data.set(newBobs[i].indexKey(), string(people.Key("")))
+			return true
+		},
+	},
+	"placeOrder": {
+		contents{},
+		func(ctx context.Context, db *tikvx.Client, i int) error {
+			return placeOrder(ctx, db, odd, math.MaxUint64, []byte(names[i]))
+		},
+		func(data contents, i int) bool {
+			isFirst := len(data) == 0
+			data.set(orders.Key(odd, math.MaxUint64), names[i])
+			data.set(outbox.Key(odd, math.MaxUint64), names[i])
+			return isFirst
+		},
+	},
+}
+
 // Two callers of each recipe compete for the same keys. The recipe's model then has to explain the stored data.
 func TestRecipesStoreWhatTheyReport(t *testing.T) {
-	names, large := [2]string{odd, odd + "\x00"}, strings.Repeat(odd, 2<<10)
-	oldBob, newBobs := person{"", "<\u2028\ufffd>", ""}, [2]person{{"", "\x00", "Oslo"}, {"", "", "\x00"}}
-	for name, recipe := range map[string]struct {
-		start contents
-		call  func(ctx context.Context, db *tikvx.Client, caller int) error
-		apply func(data contents, caller int) bool
-	}{
-		"move": {
-			contents{odd: "value"},
-			func(ctx context.Context, db *tikvx.Client, i int) error { // the first caller moves the key onto itself
-				return move(ctx, db, []byte(odd), []byte(names[i]))
-			},
-			func(data contents, i int) bool {
-				value, found := data[odd]
-				delete(data, odd)
-				data[names[i]] = value
-				return found
-			},
-		},
-		"putOnce": {
-			contents{},
-			func(ctx context.Context, db *tikvx.Client, i int) error {
-				_, err := putOnce(ctx, db, []byte(strings.Repeat("\xff", db.Limits().Key)), []byte(names[i]))
-				return err
-			},
-			func(data contents, i int) bool {
-				data[strings.Repeat("\xff", 7279)] = names[i]
-				return true
-			},
-		},
-		"nextNumber": {
-			contents{odd: "-1"},
-			func(ctx context.Context, db *tikvx.Client, _ int) error {
-				_, err := nextNumber(ctx, db, []byte(odd))
-				return err
-			},
-			func(data contents, _ int) bool {
-				n, err := strconv.Atoi(data[odd])
-				data[odd] = strconv.Itoa(n + 1)
-				return err == nil
-			},
-		},
-		"importRows": { // the rows need several flushes, and both sources have one key twice
-			contents{},
-			func(ctx context.Context, db *tikvx.Client, i int) error {
-				return importRows(ctx, db, stream(large+names[i], nil, names[i], "a", "b", "c", "a"))
-			},
-			func(data contents, i int) bool {
-				for _, key := range []string{names[i], "a", "b", "c"} {
-					data[key] = large + names[i]
-				}
-				return true
-			},
-		},
-		"importRows from a broken source": {
-			contents{},
-			func(ctx context.Context, db *tikvx.Client, i int) error {
-				return importRows(ctx, db, stream(large, io.ErrUnexpectedEOF, names[i], "a", "b", "c"))
-			},
-			func(contents, int) bool { return false },
-		},
-		"updateWithin": {
-			contents{odd: "+"},
-			func(ctx context.Context, db *tikvx.Client, i int) error {
-				timeout := []time.Duration{2 * time.Millisecond, time.Second}[i]
-				return updateWithin(ctx, db, timeout, func(ctx context.Context, tx *tikvx.Txn) error {
-					v, err := tx.Get(ctx, []byte(odd))
-					if err != nil {
-						return err
-					}
-					return tx.Put([]byte(odd), fmt.Append(v, i))
-				})
-			},
-			func(data contents, i int) bool {
-				data[odd] += fmt.Sprint(i)
-				return true
-			},
-		},
-		"setEmail": {
-			contents{string(users.Key(odd)): "old", string(emails.Key("old")): odd},
-			func(ctx context.Context, db *tikvx.Client, i int) error { return setEmail(ctx, db, names[i], odd) },
-			func(data contents, i int) bool {
-				_, taken := data[string(emails.Key(odd))]
-				delete(data, string(emails.Key(data[string(users.Key(names[i]))])))
-				data.set(users.Key(names[i]), odd)
-				data.set(emails.Key(odd), names[i])
-				return !taken
-			},
-		},
-		"savePerson": {
-			contents{string(people.Key("")): record(oldBob), string(oldBob.indexKey()): string(people.Key(""))},
-			func(ctx context.Context, db *tikvx.Client, i int) error { return savePerson(ctx, db, newBobs[i]) },
-			func(data contents, i int) bool {
-				clear(data)
-				data.set(people.Key(""), record(newBobs[i]))
-				data.set(newBobs[i].indexKey(), string(people.Key("")))
-				return true
-			},
-		},
-		"placeOrder": {
-			contents{},
-			func(ctx context.Context, db *tikvx.Client, i int) error {
-				return placeOrder(ctx, db, odd, math.MaxUint64, []byte(names[i]))
-			},
-			func(data contents, i int) bool {
-				isFirst := len(data) == 0
-				data.set(orders.Key(odd, math.MaxUint64), names[i])
-				data.set(outbox.Key(odd, math.MaxUint64), names[i])
-				return isFirst
-			},
-		},
-	} {
+	for name, recipe := range recipes {
 		t.Run(name, func(t *testing.T) {
 			simtest.Check(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
 				for _, key := range slices.Sorted(maps.Keys(recipe.start)) {

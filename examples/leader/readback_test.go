@@ -48,3 +48,22 @@ func TestWriteReportStoresWhatItReports(t *testing.T) {
 		}
 	})
 }
+
+func TestWriteReportRemembersAnUnknownAttempt(t *testing.T) {
+	result := simtest.Try(t, sim.Config{}, 1, func(w *simtest.World, _ *tikvx.Client) {
+		db := w.Client("ada", tikvx.WithDefaultTimeout(time.Second))
+		l, err := lease.Acquire(w.Context(), db, []byte(leaderKey))
+		w.NoErr(err)
+		w.Script("lose-reply verb=Commit times=1000")
+		time.AfterFunc(500*time.Millisecond, func() { w.Script("lose-request verb=Prewrite times=1000") })
+		ctx, cancel := context.WithCancel(w.Context())
+		time.AfterFunc(1500*time.Millisecond, cancel)
+		require.Equal(w, tikvx.Unknown, tikvx.OutcomeOf(writeReport(ctx, l, "ada")))
+		w.Do(func(world *sim.World) { world.Heal() })
+		report, err := db.Get(w.Context(), []byte(reportKey))
+		w.NoErr(err)
+		require.Equal(w, "written by ada", string(report))
+		w.NoErr(l.Release(w.Context()))
+	})
+	require.False(t, result.Failed(), "%v", result.Failures)
+}

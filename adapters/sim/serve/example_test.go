@@ -208,3 +208,17 @@ func TestMPPQueryReadsEachRangeOnceAndIsCancelledAfterItsContextEnds(t *testing.
 	require.ErrorIs(t, runMPP(ctx, d, nil, 1, ranges, func(*mpp.MPPDataPacket) { cancel() }), tikvx.ErrCancelled)
 	c.Do(func(*sim.World) { require.Empty(t, tasks) })
 }
+
+func TestMPPQueryFailsWithItsTask(t *testing.T) {
+	db, c := openClient(t, sim.Config{TiFlash: 1})
+	packet, err := (&mpp.MPPDataPacket{Error: &mpp.Error{Msg: "out of memory"}}).Marshal()
+	require.NoError(t, err)
+	c.Do(func(w *sim.World) {
+		installMPP(w)
+		w.InstallMethod(sim.Method{Name: "/tikvpb.Tikv/EstablishMPPConnection", Serve: func(sim.Invocation) sim.Response {
+			return sim.Response{Messages: [][]byte{packet}}
+		}})
+	})
+	err = runMPP(t.Context(), query.NewDirect(db), nil, 1, []tikvx.KeyRange{{}}, func(*mpp.MPPDataPacket) {})
+	require.EqualError(t, err, "out of memory")
+}
