@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -151,6 +152,26 @@ func TestEachHostHasItsOwnIdentity(t *testing.T) {
 				require.ErrorIs(w, errorOf(get("http://a")), syscall.ECONNREFUSED)
 			})
 		}
+	})
+}
+
+func TestHostReachesServersOfTheTest(t *testing.T) {
+	withHost(t, func(w *simtest.World) {
+		plain, secure := httptest.NewServer(answer("plain")), httptest.NewTLSServer(answer("secure"))
+		defer plain.Close()
+		defer secure.Close()
+		named := &http.Server{Handler: answer("named")}
+		defer named.Close()
+		go named.ListenAndServe()
+		inHost(w, "shop", func() {
+			own := httptest.NewServer(answer("own"))
+			requireGet(w, own.URL, "own")
+			requireGet(w, plain.URL, "plain")
+			requireGet(w, "http://simtest", "named")
+			body, err := getWith(secure.Client(), secure.URL)
+			w.NoErr(err)
+			require.Equal(w, "secure", body)
+		})
 	})
 }
 

@@ -81,6 +81,11 @@ func (k *Kernel) Printf(format string, args ...any) {
 // Emit adds an event with the current time to the trace, and passes it to the recorder. Tracing must be on.
 func (k *Kernel) Emit(e view.Event) {
 	e.At = time.Duration(k.now)
+	k.EmitTimed(e)
+}
+
+// EmitTimed is like Emit for an event that has its own time.
+func (k *Kernel) EmitTimed(e view.Event) {
 	if k.Trace != io.Discard {
 		if line := e.String(); line != "" {
 			fmt.Fprintln(k.Trace, line)

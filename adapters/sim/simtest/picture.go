@@ -29,11 +29,12 @@ func (s *session) picture(r *Result, caption string) *view.Picture {
 	return p
 }
 
-// drawFailure replays a transcript of the failed run, writes its picture, and returns the report's line about it.
-func (s *session) drawFailure(failed *Result, transcript *Transcript) string {
+// drawFailure replays a transcript of the failed run, and writes its picture. It returns the report's line about the
+// picture, and the report's excerpt of the hosts' requests and logs.
+func (s *session) drawFailure(failed *Result, transcript *Transcript) (line, excerpt string) {
 	s.t.Helper()
 	p := replayPlan(transcript)
-	p.draw = true
+	p.draw, p.quiet = true, true
 	r := attempt(s.t, s.cfg, p, s.test)
 	caption := fmt.Sprintf("seed %#x", transcript.Seed)
 	if failed.Searched {
@@ -55,9 +56,9 @@ func (s *session) drawFailure(failed *Result, transcript *Transcript) string {
 		err = picture.WriteFile(path)
 	}
 	if err != nil {
-		return fmt.Sprintf("no picture:     %v\n", err)
+		return fmt.Sprintf("no picture:     %v\n", err), r.excerpt.String()
 	}
-	return fmt.Sprintf("picture:        %s\n", path)
+	return fmt.Sprintf("picture:        %s\n", path), r.excerpt.String()
 }
 
 // drawLast writes the picture of the last run of a test that passed, if -sim.html asks for it.
