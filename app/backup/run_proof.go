@@ -7,10 +7,11 @@ import (
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/internal/rangeread"
 	"github.com/tikvx/tikvx/core/key"
+	"github.com/tikvx/tikvx/ports"
 )
 
-// recordScanTimeout limits the search for write records, whose failure must not hold up a segment.
-const recordScanTimeout = 2 * time.Second
+// proofTimeout limits the scans of a proof, which visit one region after another and must not hold up a segment.
+const proofTimeout = 2 * time.Second
 
 // provesUnchanged reports whether it can prove that no key of a range has changed within a segment. Equal snapshots at
 // the segment's ends do not prove that, since a key can come and go between them. The steps must keep their order:
@@ -20,23 +21,28 @@ const recordScanTimeout = 2 * time.Second
 //  2. The column family "write" has no record in the range. Rollbacks and old versions also prevent the proof.
 //  3. GC has not passed the segment's start, so it has removed no record of the segment.
 func (r *runner) provesUnchanged(ctx context.Context, keys app.KeyRange, segment entry) (bool, error) {
-	snapshot := r.db.SnapshotAt(segment.through, app.NotFillCache())
-	for _, err := range snapshot.Scan(ctx, app.Range(keys.Start, keys.End), app.Limit(1), app.KeysOnly()) {
-		return false, err
-	}
-	if r.mayHaveWriteRecords(ctx, keys) {
-		return false, nil
+	limited, cancel := context.WithTimeout(ctx, proofTimeout)
+	defer cancel()
+	if r.mayHavePairs(limited, keys, segment.through) || r.mayHaveWriteRecords(limited, keys) {
+		return false, rangeread.ContextError(ctx, "backup")
 	}
 	err := rangeread.CheckSafePoint(ctx, r.db, "backup", segment.after)
 	return err == nil, err
+}
+
+// mayHavePairs reports whether the scan of a range at a timestamp finds a pair, or fails.
+func (r *runner) mayHavePairs(ctx context.Context, keys app.KeyRange, at ports.Timestamp) bool {
+	snapshot := r.db.SnapshotAt(at, app.NotFillCache())
+	for range snapshot.Scan(ctx, app.Range(keys.Start, keys.End), app.Limit(1), app.KeysOnly()) {
+		return true
+	}
+	return false
 }
 
 // mayHaveWriteRecords reports whether a raw scan finds a write record in a range, or fails. With API version 1, TiKV
 // applies the bounds to the stored keys, which are a memcomparable key and a timestamp. Version 2 rejects the scan
 // (src/storage/mod.rs: raw_scan, rawkv_cf).
 func (r *runner) mayHaveWriteRecords(ctx context.Context, keys app.KeyRange) bool {
-	ctx, cancel := context.WithTimeout(ctx, recordScanTimeout)
-	defer cancel()
 	start, end := key.AppendMemcomparable(nil, keys.Start), keys.End
 	if len(end) > 0 {
 		end = key.AppendMemcomparable(nil, end)

@@ -60,6 +60,49 @@ func TestKeyThatComesAndGoesMakesItsSegmentInexact(t *testing.T) {
 	}
 }
 
+func TestDeletionOfAllVersionsProvesNothing(t *testing.T) {
+	simulate(t, sim.Config{}, func(w *world) {
+		before := data{"a": "1", "r": "1"}
+		w.write(before)
+		var at ports.Timestamp
+		w.inOneSegment(func() {
+			at = w.write(data{"a": "2", "r": "2"})
+			_, err := w.db.Admin().DeleteRange(w.Context(), app.PrefixRange([]byte("r")))
+			w.NoErr(err)
+		})
+		w.requireExport(ExportOptions{At: at}, before)
+	})
+}
+
+func TestSegmentsBecomeExactOnceTheKeysAreGone(t *testing.T) {
+	simulate(t, sim.Config{}, func(w *world) {
+		w.write(data{"r": "1"})
+		w.write(data{"r": deleted})
+		s := w.start()
+		w.catchUp()
+		_, err := w.db.Admin().DeleteRange(w.Context(), app.PrefixRange([]byte("r")))
+		w.NoErr(err)
+		w.catchUp()
+		at := w.write(data{"a": "1"})
+		w.NoErr(s.stop())
+		require.Equal(w, at, w.requireExact(at))
+	})
+}
+
+func TestProofInManyEmptyRegionsDoesNotHoldUpTheBackup(t *testing.T) {
+	var splits [][]byte
+	for i := range byte(32) {
+		splits = append(splits, []byte{'r', i})
+	}
+	simulate(t, sim.Config{Splits: splits}, func(w *world) {
+		w.Intercept(ports.VerbScan, func(x *sim.Exchange) { x.Delay(time.Second) })
+		s := w.start()
+		w.await(time.Minute, "base", func(p Progress) bool { return p.Position != 0 })
+		w.await(20*time.Second, "segment", func(p Progress) bool { return p.Segments > 0 })
+		w.NoErr(s.stop())
+	})
+}
+
 func TestCommittedLockMakesItsSegmentInexact(t *testing.T) {
 	simulate(t, sim.Config{Splits: [][]byte{[]byte("r"), []byte("s")}}, func(w *world) {
 		remove := w.Intercept(ports.VerbCommit, func(x *sim.Exchange) {
