@@ -155,6 +155,30 @@ func TestSerializablePreventsWriteSkew(t *testing.T) {
 	})
 }
 
+// Under all faults one doctor stays, and each doctor's key agrees with the outcome of that doctor's call.
+func TestGoOffCallAloneStoresWhatItReports(t *testing.T) {
+	t.Parallel()
+	simtest.Check(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+		putBothOnCall(w, db)
+		doctors, errs := [][]byte{ada, bob}, make([]error, 2)
+		for i, doctor := range doctors {
+			w.Go(string(doctor), func(ctx context.Context) error {
+				errs[i] = goOffCallAlone(ctx, db, doctor, doctors[1-i])
+				return nil
+			})
+		}
+		w.Wait()
+		require.Positive(w, countOnCall(w, db))
+		for i, doctor := range doctors {
+			onCall, err := readLatest(w.Context(), db, 0, doctor)
+			w.NoErr(err)
+			if tikvx.OutcomeOf(errs[i]) != tikvx.Unknown {
+				require.Equal(w, errs[i] == nil, onCall == "no", "%s: %v", doctor, errs[i])
+			}
+		}
+	})
+}
+
 // If both transactions write a common key, they conflict, and only one commits.
 func TestWriteSkewIsPrevented(t *testing.T) {
 	t.Parallel()

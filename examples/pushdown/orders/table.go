@@ -59,7 +59,8 @@ const (
 	MaxAmount = 1000
 )
 
-// Load writes generated rows with the IDs 0 to rows-1.
+// Load writes generated rows with the IDs 0 to rows-1. It uses several transactions, so some rows can be stored after
+// any error. Call it again to store the rest.
 func (t Table) Load(ctx context.Context, db *tikvx.Client, rows int64) error {
 	const rowsPerTxn = 1000
 	for first := int64(0); first < rows; first += rowsPerTxn {
