@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"strings"
 	"sync"
 	"testing"
@@ -277,6 +278,53 @@ func TestHotKeyIsNoSlowStore(t *testing.T) {
 			require.Greater(s, s.value("pauses_total reason=txnRetry"), 3.0)
 		})
 	})
+}
+
+// The limits are those of the alert KeysAreContended.
+func TestOptimisticHotKeyRepeatsConflicts(t *testing.T) {
+	// run lets six callers change a key of their choice for ten seconds. Each transaction works for 200 ms.
+	run := func(s *service, keys int) (retries, repeated float64) {
+		began := time.Now()
+		var callers sync.WaitGroup
+		for caller := range uint64(6) {
+			random := rand.New(rand.NewPCG(caller, 1))
+			callers.Go(func() {
+				for time.Since(began) < 10*time.Second {
+					key := fmt.Append(nil, random.IntN(keys))
+					assert.NoError(s, s.db.Update(s.Context(), func(_ context.Context, tx *tikvx.Txn) error {
+						time.Sleep(200 * time.Millisecond)
+						return tx.Put(key, key)
+					}))
+				}
+			})
+		}
+		callers.Wait()
+		return s.value("pauses_total reason=txnRetry"), s.value("repeated_conflicts_total")
+	}
+	t.Run("one key", func(t *testing.T) {
+		withService(t, func(s *service) {
+			retries, repeated := run(s, 1)
+			require.Greater(s, repeated, 0.5*10+0.3*retries)
+		})
+	})
+	t.Run("ordinary conflicts", func(t *testing.T) {
+		withService(t, func(s *service) {
+			retries, repeated := run(s, 30)
+			require.Greater(s, retries, 10.0)
+			require.Less(s, repeated, 0.3*retries)
+		})
+	})
+}
+
+func TestConflictAfterAPessimisticLockIsNotRepeated(t *testing.T) {
+	registry, m := prometheus.NewRegistry(), metrics.New()
+	require.NoError(t, registry.Register(m))
+	end := tikvx.CommitEnd{Outcome: tikvx.Aborted, Err: tikvx.ErrConflict}
+	end.Cost.Pauses.Txns = time.Millisecond
+	m.OnCommitEnd(t.Context(), end)
+	end.Cost.Locking.Requests = 1
+	m.OnCommitEnd(t.Context(), end)
+	require.EqualValues(t, 1, gather(t, registry)["tikvx_repeated_conflicts_total"])
 }
 
 func TestLocksOfACrashedClientAreResolved(t *testing.T) {

@@ -99,12 +99,18 @@ func (m *storeMetrics) expire(known map[ports.StoreID]bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for store, s := range m.series.all() {
-		if age := time.Since(*s.lastRequest.Load()); !known[store] && age >= storeSeriesTTL && age <= maxSeriesAge {
+		if !known[store] && hasExpired(*s.lastRequest.Load()) {
 			m.failures.DeletePartialMatch(prometheus.Labels{"store": storeLabel(store)})
 			m.durations.DeleteLabelValues(storeLabel(store))
 			m.series.remove(store)
 		}
 	}
+}
+
+// hasExpired reports whether the TTL of a store's series, which began at start, has expired.
+func hasExpired(start time.Time) bool {
+	age := time.Since(start)
+	return age >= storeSeriesTTL && age <= maxSeriesAge
 }
 
 // The values of tikvx_store_state.

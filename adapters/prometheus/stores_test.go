@@ -1,7 +1,10 @@
 package prometheus_test
 
 import (
+	"context"
+	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -50,4 +53,51 @@ func TestSeriesOfFormerStoresAreDeleted(t *testing.T) {
 
 	m.OnRequestEnd(t.Context(), ports.RequestEnd{Attempt: ports.Attempt{Store: 4}})
 	require.EqualValues(t, 1, gather(t, registry)["tikvx_store_request_duration_seconds store=4"], "a series can return")
+}
+
+func TestCountersOutliveWatchedClients(t *testing.T) {
+	registry, m := prometheus.NewPedanticRegistry(), metrics.New()
+	require.NoError(t, registry.Register(m))
+	const shed = "tikvx_store_shed_requests_total kind=reads store=1"
+	config := sim.Config{Stores: 1, Reads: sim.Capacity{PerSecond: 50, Queue: 100}}
+	var stopLate func()
+	result := simtest.Try(t, config, 1, func(w *simtest.World, _ *app.Client) {
+		a, b := w.Client("a", app.WithHooks(m)), w.Client("b", app.WithHooks(m))
+		stopA, stopB := m.Watch(a), m.Watch(b)
+		var calls sync.WaitGroup
+		for i := range 1600 {
+			calls.Go(func() {
+				ctx, cancel := context.WithTimeout(w.Context(), time.Second)
+				defer cancel()
+				_, _ = []*app.Client{a, b}[i%2].Get(ctx, fmt.Append(nil, i)) // most calls time out
+			})
+			time.Sleep(5 * time.Millisecond)
+		}
+		calls.Wait()
+		ofA, ofB := a.Health().Stores[0].Reads.Shed, b.Health().Stores[0].Reads.Shed
+		require.Positive(w, min(ofA, ofB))
+
+		stopB()
+		require.EqualValues(w, ofA+ofB, gather(t, registry)[shed], "no scrape has seen the second client")
+		stopB = m.Watch(b)
+		before := gather(t, registry)
+		require.EqualValues(w, ofA+ofB, before[shed], "a client that is watched again counts once")
+
+		stopA()
+		stopB()
+		w.NoErr(b.Close(w.Context()))
+		after := gather(t, registry)
+		for name, value := range before {
+			if strings.Contains(name, "_total") || strings.Contains(name, " le=") {
+				require.Contains(w, after, name)
+				require.GreaterOrEqual(w, after[name], value, name)
+			}
+		}
+		time.Sleep(time.Hour)
+		require.NotContains(w, gather(t, registry), shed)
+		stopLate = m.Watch(a)
+	})
+	require.Empty(t, result.Failures)
+	stopLate()
+	require.Positive(t, gather(t, registry)[shed], "stop works after the client's simulated run")
 }

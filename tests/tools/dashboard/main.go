@@ -1,5 +1,6 @@
-// Command dashboard checks the Grafana dashboard. Every query must parse and use only metrics and labels that a running
-// client exports, and every metric must appear on a panel.
+// Command dashboard checks the Grafana dashboard. Every query must parse, select the job of the variable "job", and use
+// only metrics and labels that a running client exports. Every metric must appear on a panel, and every legend must
+// have the fields that Grafana's schema requires.
 package main
 
 import (
@@ -35,11 +36,20 @@ func main() {
 
 // board is the part of a dashboard that is checked.
 type board struct {
-	Panels []struct {
+	Templating struct{ List []variable }
+	Panels     []struct {
 		Title   string
 		Targets []struct{ Expr string }
+		Options struct {
+			Legend struct {
+				ShowLegend *bool
+				Calcs      []string
+			}
+		}
 	}
 }
+
+type variable struct{ Name string }
 
 func check(path string) (panels int, err error) {
 	text, err := os.ReadFile(path)
@@ -55,12 +65,18 @@ func check(path string) (panels int, err error) {
 		return 0, err
 	}
 	var problems []error
+	if !slices.Contains(b.Templating.List, variable{Name: "job"}) {
+		problems = append(problems, errors.New("no variable job"))
+	}
 	used := map[string]bool{}
 	for _, p := range b.Panels {
 		for _, t := range p.Targets {
 			if err := checkQuery(t.Expr, known, used); err != nil {
 				problems = append(problems, fmt.Errorf("%s: %w", p.Title, err))
 			}
+		}
+		if legend := p.Options.Legend; legend.ShowLegend == nil || legend.Calcs == nil {
+			problems = append(problems, fmt.Errorf("%s: the legend needs showLegend and calcs", p.Title))
 		}
 		if len(p.Targets) == 0 {
 			problems = append(problems, fmt.Errorf("%s: no query", p.Title))
@@ -99,8 +115,11 @@ func checkQuery(query string, known map[string][]string, used map[string]bool) e
 		}
 		used[name] = true
 		all = append(all, known[name]...)
+		if !slices.ContainsFunc(s.LabelMatchers, selectsJob) {
+			problems = append(problems, fmt.Errorf(`%s lacks job="$job"`, s.Name))
+		}
 		for _, m := range s.LabelMatchers {
-			if m.Name != labels.MetricName && !slices.Contains(known[name], m.Name) {
+			if m.Name != labels.MetricName && !selectsJob(m) && !slices.Contains(known[name], m.Name) {
 				problems = append(problems, fmt.Errorf("%s has no label %s", name, m.Name))
 			}
 		}
@@ -117,6 +136,10 @@ func checkQuery(query string, known map[string][]string, used map[string]bool) e
 		return nil
 	})
 	return errors.Join(problems...)
+}
+
+func selectsJob(m *labels.Matcher) bool {
+	return m.Name == "job" && m.Type == labels.MatchEqual && m.Value == "$job"
 }
 
 // scrape runs a workload and returns the exported metrics with their label names.
