@@ -1,20 +1,21 @@
 # Cases for "promtool test rules". The script beside this file extracts rules.yml from the manual.
 # Each case lists all alerts that fire in it. Samples are 15 seconds apart, and a failed scrape makes a series stale.
+# The script also runs each case with every fourth sample only, so its result must hold for scrapes once a minute.
 rule_files: [rules.yml]
 evaluation_interval: 15s
 
 tests:
-  - name: a silent PD restarts the unit every 20 seconds
+  - name: a silent PD restarts the unit again and again
     interval: 15s
     input_series:
       - series: up{job="tikvx-backup", instance="a"}
-        values: 1 0 0 1 1 0 0 1 1 0 0 1 1 0 0 1 1 0 0 1 1 0 0 1 1 0 0 1 1 0 0 1 1 0 0 1 1 0 0 1
+        values: 1 0 0 1 1 1 0 0 1 1 1 0 0 1 1 1 0 0 1 1 1 0 0 1 1 1 0 0 1 1 1 0 0 1 1 1 0 0 1 1 1 0 0 1 1
       - series: tikvx_backup_position_age_seconds{job="tikvx-backup", instance="a"}
-        values: Inf stale _ Inf Inf stale _ Inf Inf stale _ Inf Inf stale _ Inf Inf stale _ Inf Inf stale _ Inf Inf
-          stale _ Inf Inf stale _ Inf Inf stale _ Inf Inf stale _ Inf
+        values: Inf stale _ Inf Inf Inf stale _ Inf Inf Inf stale _ Inf Inf Inf stale _ Inf Inf Inf stale _ Inf Inf
+          Inf stale _ Inf Inf Inf stale _ Inf Inf Inf stale _ Inf Inf Inf stale _ Inf Inf
       - series: tikvx_backup_copy_position_age_seconds{job="tikvx-backup", instance="a"}
-        values: Inf stale _ Inf Inf stale _ Inf Inf stale _ Inf Inf stale _ Inf Inf stale _ Inf Inf stale _ Inf Inf
-          stale _ Inf Inf stale _ Inf Inf stale _ Inf Inf stale _ Inf
+        values: Inf stale _ Inf Inf Inf stale _ Inf Inf Inf stale _ Inf Inf Inf stale _ Inf Inf Inf stale _ Inf Inf
+          Inf stale _ Inf Inf Inf stale _ Inf Inf Inf stale _ Inf Inf Inf stale _ Inf Inf
     promql_expr_test:
       - expr: group by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 9m
@@ -82,6 +83,20 @@ tests:
     promql_expr_test:
       - expr: group by (alertname, instance) (count_over_time(ALERTS{alertstate="firing"}[1d]))
         eval_time: 24h
+        exp_samples: []
+
+  - name: a reboot takes nearly two minutes
+    interval: 15s
+    input_series:
+      - series: up{job="tikvx-backup", instance="a"}
+        values: 1x59 0x6 1x60
+      - series: tikvx_backup_position_age_seconds{job="tikvx-backup", instance="a"}
+        values: 30x59 stale _x6 Inf Inf 30x58
+      - series: tikvx_backup_copy_position_age_seconds{job="tikvx-backup", instance="a"}
+        values: 60x59 stale _x6 Inf Inf 60x58
+    promql_expr_test:
+      - expr: group by (alertname, instance) (count_over_time(ALERTS{alertstate="firing"}[30m]))
+        eval_time: 30m
         exp_samples: []
 
   - name: no backup is scraped
@@ -381,3 +396,165 @@ tests:
         eval_time: 15m
         exp_samples:
           - {labels: '{alertname="ReadsFallBack"}', value: 1}
+
+  - name: six callers of Update conflict on one key, in a process with many other commits
+    interval: 15s
+    input_series:
+      - series: tikvx_commits_total{job="app", instance="a", outcome="committed"}
+        values: 0+15000x60
+      - series: tikvx_pauses_total{job="app", instance="a", reason="txnRetry"}
+        values: 0+450x60
+      - series: tikvx_pause_seconds_total{job="app", instance="a", reason="txnRetry"}
+        values: 0+10x60
+      - series: tikvx_repeated_conflicts_total{job="app", instance="a"}
+        values: 0+270x60
+    promql_expr_test:
+      - expr: group by (alertname, store) (count_over_time(ALERTS{alertstate="firing", alertname!~"Backup.*"}[15m]))
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="KeysAreContended"}', value: 1}
+
+  - name: callers of Commit conflict on one key
+    interval: 15s
+    input_series:
+      - series: tikvx_call_duration_seconds_count{job="app", instance="a", call="commit", result="ok"}
+        values: 0+75x60
+      - series: tikvx_call_duration_seconds_count{job="app", instance="a", call="commit", result="write conflict"}
+        values: 0+300x60
+    promql_expr_test:
+      - expr: group by (alertname, store) (count_over_time(ALERTS{alertstate="firing", alertname!~"Backup.*"}[15m]))
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="KeysAreContended"}', value: 1}
+
+  - name: a busy process queues for a hot key
+    interval: 15s
+    input_series:
+      - series: tikvx_request_duration_seconds_sum{job="app", instance="a", command="Get"}
+        values: 0+750x60
+      - series: tikvx_lock_wait_seconds_total{job="app", instance="a"}
+        values: 0+90x60
+    promql_expr_test:
+      - expr: group by (alertname, store) (count_over_time(ALERTS{alertstate="firing", alertname!~"Backup.*"}[15m]))
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="KeysAreContended"}', value: 1}
+
+  - name: a busy process has ordinary conflicts and lock waits
+    interval: 15s
+    input_series:
+      - series: tikvx_request_duration_seconds_sum{job="app", instance="a", command="Get"}
+        values: 0+1500x60
+      - series: tikvx_lock_wait_seconds_total{job="app", instance="a"}
+        values: 0+25x60
+      - series: tikvx_pauses_total{job="app", instance="a", reason="txnRetry"}
+        values: 0+4000x60
+      - series: tikvx_pause_seconds_total{job="app", instance="a", reason="txnRetry"}
+        values: 0+4x60
+      - series: tikvx_repeated_conflicts_total{job="app", instance="a"}
+        values: 0+300x60
+      - series: tikvx_call_duration_seconds_count{job="app", instance="a", call="commit", result="ok"}
+        values: 0+15000x60
+      - series: tikvx_call_duration_seconds_count{job="app", instance="a", call="commit", result="write conflict"}
+        values: 0+800x60
+    promql_expr_test:
+      - expr: group by (alertname, store) (count_over_time(ALERTS{alertstate="firing", alertname!~"Backup.*"}[15m]))
+        eval_time: 15m
+        exp_samples: []
+
+  - name: an idle service has few requests, which are slow, miss the cache and conflict
+    interval: 15s
+    input_series:
+      - series: tikvx_request_duration_seconds_count{job="app", instance="a", command="Get"}
+        values: 0+2x120
+      - series: tikvx_store_request_duration_seconds_sum{job="app", instance="a", store="1"}
+        values: 0+0.2x120
+      - series: tikvx_store_request_duration_seconds_count{job="app", instance="a", store="1"}
+        values: 0+2x120
+      - series: tikvx_pd_wait_seconds_sum{job="app", instance="a", kind="timestamp"}
+        values: 0+0.1x120
+      - series: tikvx_pd_wait_seconds_count{job="app", instance="a", kind="timestamp"}
+        values: 0+1x120
+      - series: tikvx_pd_wait_seconds_count{job="app", instance="a", kind="region"}
+        values: 0+1x120
+      - series: tikvx_locks_met_total{job="app", instance="a", result="resolved"}
+        values: 0x79 1+1x40
+      - series: tikvx_replica_reads_total{job="app", instance="a", kind="stale"}
+        values: 0+1x120
+      - series: tikvx_replica_read_fallbacks_total{job="app", instance="a", kind="stale"}
+        values: 0+1x120
+      - series: tikvx_pauses_total{job="app", instance="a", reason="txnRetry"}
+        values: 0+1x120
+      - series: tikvx_repeated_conflicts_total{job="app", instance="a"}
+        values: 0+1x120
+      - series: tikvx_call_duration_seconds_count{job="app", instance="a", call="commit", result="ok"}
+        values: 0+1x120
+      - series: tikvx_call_duration_seconds_count{job="app", instance="a", call="commit", result="write conflict"}
+        values: 0+1x120
+    promql_expr_test:
+      - expr: group by (alertname, store) (count_over_time(ALERTS{alertstate="firing", alertname!~"Backup.*"}[30m]))
+        eval_time: 30m
+        exp_samples: []
+
+  - name: a busy morning follows an idle night
+    interval: 15s
+    input_series:
+      - series: tikvx_request_duration_seconds_count{job="app", instance="a", command="Get"}
+        values: 0+1x79 1500+1500x80
+      - series: tikvx_locks_met_total{job="app", instance="a", result="resolved"}
+        values: 0x79 45+45x80
+    promql_expr_test:
+      - expr: group by (alertname, store) (count_over_time(ALERTS{alertstate="firing", alertname!~"Backup.*"}[40m]))
+        eval_time: 40m
+        exp_samples: []
+
+  - name: a store restarts for two minutes, PD elects a leader, and the client restarts
+    interval: 15s
+    input_series:
+      - series: tikvx_store_state{job="app", instance="a", store="1"}
+        values: 0x7 1 2x7 0x14 stale _x3 0x24
+      - series: tikvx_timestamp_age_seconds{job="app", instance="a"}
+        values: 2x19 17 32 47 2x8 stale _x3 2x24
+      - series: tikvx_request_duration_seconds_count{job="app", instance="a", command="Get"}
+        values: 0+1500x31 stale _x3 0+1500x24
+      - series: tikvx_request_failures_total{job="app", instance="a", store="1", reason="not leader"}
+        values: 0x7 500+500x7 4000x15 stale
+      - series: tikvx_pd_wait_seconds_count{job="app", instance="a", kind="region"}
+        values: 900x31 stale _x3 0+300x3 900x20
+      - series: tikvx_store_request_duration_seconds_sum{job="app", instance="a", store="1"}
+        values: 0+1x7 300+1x23 stale _x3 0+1x24
+      - series: tikvx_store_request_duration_seconds_count{job="app", instance="a", store="1"}
+        values: 0+500x31 stale _x3 0+500x24
+    promql_expr_test:
+      - expr: group by (alertname, store) (count_over_time(ALERTS{alertstate="firing", alertname!~"Backup.*"}[15m]))
+        eval_time: 15m
+        exp_samples: []
+
+  - name: one store is slow and another is dead, and scrapes fail in every fourth minute
+    interval: 15s
+    input_series:
+      - series: tikvx_store_request_duration_seconds_sum{job="app", instance="a", store="1"}
+        values: 0+35x11 stale _x3 560+35x11 stale _x3 1120+35x11 stale _x3 1680+35x11 stale _x3
+      - series: tikvx_store_request_duration_seconds_count{job="app", instance="a", store="1"}
+        values: 0+500x11 stale _x3 8000+500x11 stale _x3 16000+500x11 stale _x3 24000+500x11 stale _x3
+      - series: tikvx_store_state{job="app", instance="a", store="2"}
+        values: 2x11 stale _x3 2x11 stale _x3 2x11 stale _x3 2x11 stale _x3
+    promql_expr_test:
+      - expr: group by (alertname, store) (count_over_time(ALERTS{alertstate="firing", alertname!~"Backup.*"}[15m]))
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="StoreIsSlow", store="1"}', value: 1}
+          - {labels: '{alertname="StoreIsUnreachable", store="2"}', value: 1}
+
+  - name: a store is so slow that its one caller sends few requests
+    interval: 15s
+    input_series:
+      - series: tikvx_store_request_duration_seconds_sum{job="app", instance="a", store="1"}
+        values: 0+15x60
+      - series: tikvx_store_request_duration_seconds_count{job="app", instance="a", store="1"}
+        values: 0+3x60
+    promql_expr_test:
+      - expr: group by (alertname, store) (count_over_time(ALERTS{alertstate="firing", alertname!~"Backup.*"}[15m]))
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="StoreIsSlow", store="1"}', value: 1}
