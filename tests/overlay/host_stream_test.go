@@ -95,6 +95,29 @@ func TestKilledHostEndsAStreamCleanlyOrWithAReset(t *testing.T) {
 	}
 }
 
+// ignoresTruncation runs a client that takes any part of a reply, sent in one write, for all of it.
+func ignoresTruncation(size int) func(*simtest.World) {
+	return func(w *simtest.World) {
+		w.Host("server", serveTCP(func(c *net.TCPConn) { writeZeros(size)(c) }))
+		keepDialing(w, "server", 5*time.Second, func(c net.Conn) {
+			n, _ := io.Copy(io.Discard, c)
+			require.Contains(w, []int{0, size}, int(n))
+		})
+	}
+}
+
+func TestConnectionBreaksDuringALongWrite(t *testing.T) {
+	requireShrinksTo(t, onlyCuts, 1, `!! cut-off: a connection breaks after 1448 of 3000 bytes from server to simtest`,
+		ignoresTruncation(3000))
+	requirePasses(t, onlyCuts, 20, ignoresTruncation(1448))
+}
+
+func TestHostIsKilledDuringALongWrite(t *testing.T) {
+	requireShrinksTo(t, onlyKills, 1, `!! kill: server is killed after 65536 of 100000 bytes to simtest`,
+		ignoresTruncation(100_000))
+	requirePasses(t, onlyKills, 20, ignoresTruncation(64<<10))
+}
+
 func TestCloseReadEndsARead(t *testing.T) {
 	withHost(t, func(w *simtest.World) {
 		w.Host("echo", serveTCP(echo))
