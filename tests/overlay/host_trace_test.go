@@ -5,6 +5,7 @@ package overlay
 import (
 	"context"
 	"fmt"
+	"io"
 	"log"
 	"net/http"
 	"os"
@@ -19,6 +20,7 @@ import (
 
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
+	"github.com/tikvx/tikvx/adapters/sim/view"
 )
 
 // chargeWithRetries runs a bank that logs each charge, and a buyer whose retries can charge twice.
@@ -35,6 +37,7 @@ func chargeWithRetries(w *simtest.World) {
 		return nil
 	})
 	w.Wait()
+	log.Print("the test counts ", len(charges))
 	if len(charges) > 1 {
 		w.Errorf("the buyer has paid twice")
 	}
@@ -94,9 +97,11 @@ func TestReportShowsRequestsAndLogsOnce(t *testing.T) {
 	for _, flag := range []string{seed, "-sim.replay=" + file} {
 		out := outputOfChild(t, dir, flag)
 		require.Regexp(t, `(?s)requests and logs around the faults.* simtest → bank: POST /charge.* !! cut-off: `+
-			`.* bank logs: [^\n]* charge number 2\n.* ## FAILED check: the buyer has paid twice`, out)
-		printed := regexp.MustCompile(`(?m)^2000/.* charge number 2$`).FindAllString(out, -1)
-		require.Len(t, printed, 1, out)
+			`.* bank logs: [^\n]* charge number 2\n.* simtest logs: [^\n]* the test counts \d\n`+
+			`.* ## FAILED check: the buyer has paid twice`, out)
+		for _, line := range []string{"charge number 2", `the test counts \d`} {
+			require.Len(t, regexp.MustCompile(`(?m)^2000/.* `+line+`$`).FindAllString(out, -1), 1, out)
+		}
 	}
 	transcript, err := os.ReadFile(filepath.Join(dir, file))
 	require.NoError(t, err)
@@ -106,6 +111,37 @@ func TestReportShowsRequestsAndLogsOnce(t *testing.T) {
 func TestTraceOnStandardOutputIsNoLogOfAHost(t *testing.T) {
 	if os.Getenv(childVariable) != "" {
 		simtest.Try(t, sim.Config{Trace: os.Stdout}, 0, testOf(chargeWithRetries))
+		return
+	}
+	out := outputOfChild(t, t.TempDir())
+	require.Equal(t, 1, strings.Count(out, "bank logs:"), out)
+}
+
+func TestLogOfTheTestingPackageIsNoLogOfAMachine(t *testing.T) {
+	if os.Getenv(childVariable) != "" {
+		simtest.Try(t, sim.Config{Trace: t.Output()}, 0, testOf(func(w *simtest.World) {
+			w.Host("idle", idle)
+			t.Log("a remark")
+		}))
+		return
+	}
+	out := outputOfChild(t, t.TempDir(), "-test.v", "-test.timeout=1m")
+	require.Contains(t, out, "--- PASS")
+	require.Equal(t, 1, strings.Count(out, "a remark"), out)
+}
+
+// printingRecorder prints the log lines among a run's events.
+type printingRecorder struct{ io.Writer }
+
+func (printingRecorder) Record(e view.Event) {
+	if strings.Contains(e.Text, " logs: ") {
+		fmt.Println(e.Text)
+	}
+}
+
+func TestOutputOfARecorderIsNoLogOfAMachine(t *testing.T) {
+	if os.Getenv(childVariable) != "" {
+		simtest.Try(t, sim.Config{Trace: printingRecorder{io.Discard}}, 0, testOf(chargeWithRetries))
 		return
 	}
 	out := outputOfChild(t, t.TempDir())

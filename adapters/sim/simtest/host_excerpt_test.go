@@ -66,3 +66,12 @@ func TestFirstHTTPLine(t *testing.T) {
 		require.Equal(t, strings.HasPrefix(want, "GET"), isRequest, data)
 	}
 }
+
+func TestLogLinesArePrintable(t *testing.T) {
+	for line, want := range map[string]string{
+		"\x1b[1;31mERR\x1b[0m late": "ERR late", "\x00\xff\rover\x1b[2J": `\x00\xff\rover\x1b[2J`,
+		"a\tb \"ü\" \\ \ufffd": "a\tb \"ü\" \\ \ufffd",
+	} {
+		require.Equal(t, want, printable(line))
+	}
+}
