@@ -16,6 +16,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -179,5 +180,24 @@ func TestFrameEditsCanBeSwitchedOff(t *testing.T) {
 			edited := strings.Count(string(stacks[:runtime.Stack(stacks, true)]), "dial.(*rewordingConn).Read(")
 			require.Equal(t, option == nil, edited > 0, "%d connections edit frames", edited)
 		})
+	}
+}
+
+func TestSpreadConnectionsAreOpenedWithoutLoad(t *testing.T) {
+	c := serveWorld(t, sim.Config{Stores: 1}, serve.Config{})
+	var dials atomic.Int32
+	db, err := tikvx.Open(t.Context(), []string{c.PD()}, tikvx.WithConnections(3), tikvx.WithSpreadConnections(),
+		tikvx.WithDialer(func(ctx context.Context, address string) (net.Conn, error) {
+			if address == c.Store(1) {
+				dials.Add(1)
+			}
+			return new(net.Dialer).DialContext(ctx, "tcp", address)
+		}))
+	require.NoError(t, err)
+	defer db.Close(context.Background())
+	for i := 0; dials.Load() < 3; i++ {
+		require.Less(t, i, 1000, "%d connections", dials.Load())
+		_, err := db.Raw().Get(t.Context(), []byte("absent"))
+		require.ErrorIs(t, err, tikvx.ErrNotFound)
 	}
 }

@@ -12,8 +12,11 @@ import (
 // later lanes become idle and close when the load falls. If all are full, it takes the one with the least load.
 //
 // A request never waits for an additional lane to connect, and cannot fail because that lane does not connect. The lane
-// is opened in the background, and gets requests once its stream is open. A lane is opened only after the store has
-// responded on all earlier ones, so the requests that pile up for a hung store open at most one.
+// is opened in the background, and gets requests once the store has responded to a ping on it. A lane is opened only
+// after the store has responded on all earlier ones, so the requests that pile up for a hung store open at most one.
+//
+// With Config.Spread, requests take the lanes in turn for as long as the first lane is responsive. If the lane whose
+// turn it is has not responded or is full, the rules above apply.
 
 const (
 	defaultConnections = 4
@@ -41,6 +44,11 @@ func (r *replySizes) record(verb ports.Verb, bytes int) {
 // lane returns the connection for the next request on a path. It returns nil after Close.
 func (n *Network) lane(p path, now ports.Instant) *conn {
 	best := n.conn(p)
+	if n.spread && best != nil {
+		if c := n.laneInTurn(best, now); c != nil {
+			return c
+		}
+	}
 	if best == nil || best.load.Load() < fullLoad || !best.responsive() {
 		return best // more connections do not help if the store is silent
 	}
@@ -59,27 +67,42 @@ func (n *Network) lane(p path, now ports.Instant) *conn {
 		if load < best.load.Load() {
 			best = c
 		}
-		if !c.responsive() {
-			break
-		}
 	}
 	return best
+}
+
+// laneInTurn returns the additional lane whose turn it is, or nil if it is the first lane's turn, or the additional
+// lane takes no request.
+func (n *Network) laneInTurn(first *conn, now ports.Instant) *conn {
+	p := first.path
+	p.lane = int(first.turn.Add(1) % uint32(n.connections))
+	if p.lane == 0 || !first.responsive() {
+		return nil
+	}
+	if c := n.conn(p); c != nil && c.connect(now) && c.load.Load() < fullLoad {
+		return c
+	}
+	return nil
 }
 
 // responsive reports whether the store has responded on the current link, and has not been silent for long since.
 func (c *conn) responsive() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	return c.responsiveLocked()
+}
+
+func (c *conn) responsiveLocked() bool {
 	return c.link != nil && c.link.responded && c.link.pingedAt == 0
 }
 
-// connect reports whether the connection has a stream that takes requests. If it has no link, connect opens one, unless
-// the reconnect backoff forbids that.
+// connect reports whether the connection is responsive. If it has no link, connect opens one, unless the
+// reconnect backoff forbids that.
 func (c *conn) connect(now ports.Instant) bool {
 	c.mu.Lock()
 	if c.link != nil || c.closed || now < c.retryAt || !c.open(now) {
 		defer c.mu.Unlock()
-		return c.link != nil && c.link.streaming && c.link.pingedAt == 0
+		return c.responsiveLocked()
 	}
 	c.lastUsed = now
 	idleAt := now.Add(c.network.idleTimeout)
@@ -95,7 +118,7 @@ func (c *conn) connect(now ports.Instant) bool {
 func (l *link) onStreamOpened(progress *readProgress) {
 	l.conn.mu.Lock()
 	defer l.conn.mu.Unlock()
-	l.streaming, l.progress = true, progress
+	l.progress = progress
 }
 
 // addLoad counts the call in the load of a connection until removeLoad.

@@ -29,6 +29,9 @@ func compare(ctx context.Context, o options) error {
 	if err != nil {
 		return err
 	}
+	if o.spread {
+		programs[0].args = []string{"-spread"}
+	}
 	if slices.Contains(o.only, overload) {
 		if err := compareOverload(ctx, root, programs, o); err != nil || len(o.only) == 1 {
 			return err
@@ -141,7 +144,7 @@ func compareOperations(
 		return nil, err
 	}
 	ours, peer := list[0], list[1]
-	ours.args = []string{"-metrics"}
+	ours.args = append(slices.Clip(ours.args), "-metrics")
 	serviceRows, err := measureRows(ctx, []executable{ours, peer}, observed, o, args...)
 	return append(rows, serviceRows...), err
 }

@@ -28,6 +28,8 @@ type options struct {
 	readQueue int
 	// deadline is the time that a call may take under overload.
 	deadline time.Duration
+	// spread makes tikvx use all its connections to a store.
+	spread bool
 	// only lists the operations to measure. If it is empty, all are measured.
 	only []string
 }
@@ -44,6 +46,7 @@ func main() {
 	flag.StringVar(&o.pd, "pd", "", "PD endpoint of a running cluster; empty starts one")
 	flag.IntVar(&o.readQueue, "read-queue", 0, "reads that a real TiKV queues for each of its two read threads")
 	flag.DurationVar(&o.deadline, "deadline", 500*time.Millisecond, "deadline of each call under overload")
+	flag.BoolVar(&o.spread, "spread", false, "open tikvx with WithSpreadConnections")
 	only := flag.String("only", os.Getenv("ONLY"), "measure only these `OPERATIONS`, with commas between them")
 	flag.Parse()
 	o.only = strings.FieldsFunc(*only, func(r rune) bool { return r == ',' || r == ' ' })

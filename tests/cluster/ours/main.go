@@ -22,10 +22,14 @@ func main() {
 	simulated := flag.Bool("simulated", false, "the stores are those of tikvx serve, which run only toy plans")
 	raw := flag.Bool("raw", false, "the cluster has raw keys")
 	metrics := flag.Bool("metrics", false, "record Prometheus metrics, as client-go always does")
+	spread := flag.Bool("spread", false, "use tikvx.WithSpreadConnections")
 	flag.Parse()
 	var options []tikvx.ClientOption
 	if *metrics {
 		options = append(options, tikvx.WithHooks(prometheus.New()))
+	}
+	if *spread {
+		options = append(options, tikvx.WithSpreadConnections())
 	}
 	if err := serve(*pd, *profile, measure.Plan(*simulated), *raw, options); err != nil {
 		fmt.Fprintln(os.Stderr, "ours:", err)
