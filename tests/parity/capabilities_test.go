@@ -7,7 +7,8 @@ package parity
 //	partly    our_test shows the part that works, and the answer says what is missing
 //	answered  tikvx lacks it; the answer says why, or what to use instead
 //
-// The answer is a place in docs/migration.md: "#" and the anchor of a heading, or a name in the first cell of a row.
+// The answer is a place in docs/migration.md or docs/reference/migration.md: "#" and the anchor of a heading, or a name
+// in the first cell of a row.
 
 import (
 	"fmt"
@@ -44,7 +45,7 @@ func checkCapability(r row, answers map[string]bool, checkName func(name string)
 	case !slices.Contains([]string{"works", "partly", "answered"}, status):
 		return fmt.Sprintf("status %q", status)
 	case !answers[answer]:
-		return fmt.Sprintf("the migration page has no heading or row %q", answer)
+		return fmt.Sprintf("the migration pages have no heading or row %q", answer)
 	case status == "answered" && tests != "":
 		return "a capability with a test works, at least in part"
 	case status == "answered":
@@ -59,9 +60,11 @@ func checkCapability(r row, answers map[string]bool, checkName func(name string)
 }
 
 func TestEachCapabilityWorksOrHasItsAnswer(t *testing.T) {
-	page, err := os.ReadFile("../../docs/migration.md")
+	guide, err := os.ReadFile("../../docs/migration.md")
 	require.NoError(t, err)
-	answers := answersIn(string(page))
+	names, err := os.ReadFile("../../docs/reference/migration.md")
+	require.NoError(t, err)
+	answers := answersIn(string(guide) + string(names))
 	seen, counts := map[string]bool{}, map[string]int{}
 	for _, r := range readTable(t, "capabilities.tsv", capabilitiesHeader) {
 		if why := checkCapability(r, answers, checkForm); why != "" {

@@ -3,8 +3,8 @@
 //   - The Go code in the pages is compiled and run.
 //   - The tikvx commands in the pages run against "tikvx serve". Blocks that are marked as not run are listed.
 //   - Links refer to existing files.
-//   - The migration page answers for each exported name of client-go, or names it as deprecated or internal there. The
-//     names that it gives for tikvx exist.
+//   - The migration pages answer for each exported name of client-go, or name it as deprecated or internal there. The
+//     names that they give for tikvx exist.
 //   - The examples call every method of Admin and Raw.
 package main
 
@@ -38,7 +38,7 @@ func check() error {
 	if err := checkExampleCoverage("."); err != nil {
 		return err
 	}
-	migration, err := checkMigrationPage(os.DirFS("."), clientGoList)
+	migration, err := checkMigrationPages(os.DirFS("."), clientGoList)
 	if err != nil {
 		return err
 	}

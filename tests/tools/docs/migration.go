@@ -12,7 +12,8 @@ import (
 )
 
 const (
-	migrationPage = "docs/migration.md"
+	// migrationPage is the guide, and namesPage has the tables of client-go's names.
+	migrationPage, namesPage = "docs/migration.md", "docs/reference/migration.md"
 	// mappingHeader begins each table whose rows answer for names of client-go.
 	mappingHeader = "| client-go | tikvx |"
 	// maxRowNames and maxCellLength, in characters, keep a table row from becoming a paragraph.
@@ -25,7 +26,7 @@ var mainTypes = []string{
 	"tikv.RegionCache", "transaction.KVTxn", "txnlock.LockResolver", "txnsnapshot.KVSnapshot",
 }
 
-// standardPackages are the packages of Go's library that the page refers to. Their names are not checked.
+// standardPackages are the packages of Go's library that the pages refer to. Their names are not checked.
 var standardPackages = []string{"binary", "bytes", "context", "errors", "math", "slices", "time"}
 
 // verdict is the kind of a row's answer.
@@ -46,26 +47,34 @@ var (
 	withoutMatch = regexp.MustCompile(`^(None|Not needed): \S+ \S+ \S+`)
 )
 
-// migrationCheck compares the migration page with the names of client-go and with those of this project.
+// migrationCheck compares the migration pages with the names of client-go and with those of this project.
 type migrationCheck struct {
 	upstream upstreamAPI
 	own      ownAPI
+	// page is the path of the page that is being checked.
+	page string
 	// verdicts has the verdict of the first row that names each name of client-go.
 	verdicts map[string]verdict
 	problems []error
 }
 
-// checkMigrationPage checks the page in a source tree against a list in the format of clientgo.txt, and returns a
+// checkMigrationPages checks both pages in a source tree against a list in the format of clientgo.txt, and returns a
 // summary.
-func checkMigrationPage(files fs.FS, list string) (string, error) {
-	text, errPage := fs.ReadFile(files, migrationPage)
+func checkMigrationPages(files fs.FS, list string) (string, error) {
 	upstream, errList := parseUpstreamAPI(list)
 	own, errOwn := loadOwnAPI(files)
-	if err := errors.Join(errPage, errList, errOwn); err != nil {
+	if err := errors.Join(errList, errOwn); err != nil {
 		return "", err
 	}
 	c := migrationCheck{upstream: upstream, own: own, verdicts: map[string]verdict{}}
-	c.checkPage(string(text))
+	for _, page := range []string{migrationPage, namesPage} {
+		text, err := fs.ReadFile(files, page)
+		if err != nil {
+			return "", err
+		}
+		c.page = page
+		c.checkPage(string(text))
+	}
 	functions, counts := 0, map[verdict]int{}
 	for _, n := range upstream {
 		v := c.verdictOf(n.name)
@@ -83,7 +92,7 @@ func checkMigrationPage(files fs.FS, list string) (string, error) {
 }
 
 func (c *migrationCheck) failf(format string, args ...any) {
-	c.problems = append(c.problems, fmt.Errorf(migrationPage+": "+format, args...))
+	c.problems = append(c.problems, fmt.Errorf(c.page+": "+format, args...))
 }
 
 // verdictOf returns the verdict on a name or else on its type, or "" if there is none.

@@ -8,7 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// checkSample checks a page for a small client-go and a small tikvx. Code spans are written in single quotes.
+// checkSample checks a text for a small client-go and a small tikvx. Its first paragraph is the guide, and the rest is
+// the page of names. Code spans are written in single quotes.
 func checkSample(page string) (string, error) {
 	const list = `# a comment
 kv.Limit const public
@@ -21,9 +22,11 @@ rawkv.Client.Get func public
 rawkv.Client.Put func public
 rawkv.Client.Sync func public
 `
+	guide, tables, _ := strings.Cut(strings.ReplaceAll(page, "'", "`"), "\n\n")
 	file := func(lines ...string) *fstest.MapFile { return &fstest.MapFile{Data: []byte(strings.Join(lines, "\n"))} }
-	return checkMigrationPage(fstest.MapFS{
-		migrationPage: file(strings.ReplaceAll(page, "'", "`")),
+	return checkMigrationPages(fstest.MapFS{
+		migrationPage: file(guide),
+		namesPage:     file(tables),
 		"api.go":      file("package tikvx", "type Raw = app.Raw", "const Max = 1", "func After() { var Local int }"),
 		"api_test.go": file("package tikvx", "func Helper() {}"),
 		"app/raw.go": file("package app", "type Raw struct{ Size int }", "func (*Raw) Get() {}", "func (Raw) Put() {}",
