@@ -21,8 +21,8 @@ type scanSettings struct {
 	// pageSize is valid if hasPageSize is set, and sampleStep if sampled is set.
 	pageSize, sampleStep int
 	hasPageSize, sampled bool
-	// longPages is set by [Access.LongPages].
-	longPages bool
+	// longPages is set by [Access.LongPages], and exactPages by [Access.ExactPageSize].
+	longPages, exactPages bool
 }
 
 // Range restricts a scan to the keys in [start, end). An empty start means no lower bound, and an empty end no upper

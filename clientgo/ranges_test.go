@@ -1,6 +1,8 @@
 package clientgo_test
 
 import (
+	"fmt"
+	"math"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -22,6 +24,37 @@ func TestRawDeleteRangeWithEmptyBounds(t *testing.T) {
 		require.Equal(w, [][]byte{nil, keys[1], nil}, must(c.BatchGet(w.Context(), keys)))
 		w.NoErr(c.DeleteRange(w.Context(), []byte(""), nil))
 		require.Equal(w, valueEntry, must(c.Get(w.Context(), keys[1])) == nil)
+	})
+}
+
+func TestScansUseThePageSizeOfTheProgram(t *testing.T) {
+	const n = 2500
+	var keys []string
+	var rawKeys [][]byte
+	for i := range n {
+		keys, rawKeys = append(keys, fmt.Sprintf("k%04d", i)), append(rawKeys, fmt.Appendf(nil, "k%04d", i))
+	}
+	count := func(w *simtest.World, verb ports.Verb) *int {
+		requests := new(int)
+		w.Intercept(verb, func(*sim.Exchange) { *requests++ })
+		return requests
+	}
+	runRaw(t, sim.Config{}, func(w *simtest.World, c *rawkv.Client) {
+		w.NoErr(c.BatchPut(w.Context(), rawKeys, rawKeys))
+		requests := count(w, ports.VerbRawScan)
+		found, _, err := c.Scan(w.Context(), []byte("k"), []byte("l"), n)
+		w.NoErr(err)
+		require.Equal(w, rawKeys, found)
+		require.Equal(w, 1, *requests)
+	})
+	run(t, sim.Config{}, func(w *simtest.World, c *txnkv.Client) {
+		w.NoErr(write(w, c, keys...).Commit(w.Context()))
+		txn := write(w, c)
+		require.Len(w, pairs(w, must(txn.Iter(nil, nil))), n) // this scan meets the remaining locks
+		requests := count(w, ports.VerbScan)
+		txn.GetSnapshot().SetScanBatchSize(math.MaxInt)
+		require.Len(w, pairs(w, must(txn.Iter(nil, nil))), n)
+		require.Equal(w, 1, *requests)
 	})
 }
 
