@@ -44,3 +44,11 @@ func (c *statusCheck) onSharedPrimary(env *sm.Env, now ports.Instant, out *sm.Ef
 		}, out)
 	}
 }
+
+// onProbed handles the result of CheckSecondaryLocks for the primary.
+func (c *statusCheck) onProbed(env *sm.Env) {
+	if _, locked := c.onSecondaries(c.keyWalk.call.Result(), 1); locked {
+		// The shared locks are gone, and the transaction has prewritten its primary since.
+		c.finish(txnStatus{kind: statusAlive, remainingTTL: c.remainingTTL(c.lockTTL(env))})
+	}
+}

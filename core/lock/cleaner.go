@@ -247,7 +247,7 @@ func (w *cleanupWorker) step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		w.stepRemoval(env, ev, out)
 		return
 	}
-	w.check.query.deadline = ev.Now.Add(cleanupTimeout) // applies to the next region's request
+	w.check.query.deadline = ev.Now.Add(cleanupTimeout) // applies to the requests that start next
 	w.check.Step(env, ev, out)
 	w.afterCheck(env, ev.Now, out)
 }

@@ -1,6 +1,7 @@
 package lock
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/tikvx/tikvx/core/fanout"
@@ -24,7 +25,14 @@ type workerPool struct {
 	// busy is the set of workers that have a job. limiter bounds its size.
 	busy    fanout.Set
 	limiter fanout.Pace
+	// finished holds the outcomes that the latest round has found, if it has [Spec].Unlisted.
+	finished []finishedTxn
 }
+
+// finishedTxn is the outcome of a transaction. commitTS is 0 if it was rolled back.
+type finishedTxn struct{ startTS, commitTS ports.Timestamp }
+
+func compareFinished(a, b finishedTxn) int { return cmp.Compare(a.startTS, b.startTS) }
 
 // worker runs one stage of one job.
 type worker struct {
@@ -42,6 +50,14 @@ const (
 	hopCheck   = 1
 	hopRemoval = 2
 )
+
+// takeFinished removes the outcomes of the latest round, and returns them in order.
+func (w *workerPool) takeFinished() []finishedTxn {
+	finished := w.finished
+	w.finished = nil
+	slices.SortFunc(finished, compareFinished)
+	return finished
+}
 
 // add queues a job for its next stage.
 func (w *workerPool) add(j job) {
@@ -149,6 +165,7 @@ func (w *workerPool) cloneInto(dst *workerPool) {
 	dst.spec, dst.result, dst.stall = w.spec, w.result, w.stall
 	dst.fetch, dst.busy, dst.limiter = w.fetch, w.busy, w.limiter
 	dst.checks, dst.removals = slices.Clone(w.checks), slices.Clone(w.removals)
+	dst.finished = slices.Clone(w.finished)
 	dst.workers = make([]worker, len(w.workers))
 	for i := range w.workers {
 		from, to := &w.workers[i], &dst.workers[i]
@@ -172,6 +189,11 @@ func (w *workerPool) fingerprint(h *sm.Hash) {
 	hashJobs(h, w.removals)
 	w.busy.Fingerprint(h)
 	w.limiter.Fingerprint(h)
+	h.Int(len(w.finished))
+	for _, txn := range w.finished {
+		h.TS(txn.startTS)
+		h.TS(txn.commitTS)
+	}
 	h.Int(len(w.workers))
 	for i := range w.workers {
 		x := &w.workers[i]

@@ -41,6 +41,15 @@ func (p *txnSet) add(startTS ports.Timestamp) bool {
 	return true
 }
 
+// has reports whether a transaction is in the set.
+func (p *txnSet) has(startTS ports.Timestamp) bool {
+	if p.index == nil {
+		return slices.Contains(p.list, startTS)
+	}
+	_, member := p.index[startTS]
+	return member
+}
+
 func (p *txnSet) clone() txnSet { return txnSet{list: slices.Clone(p.list)} }
 
 func (p *txnSet) fingerprint(h *sm.Hash) { h.Timestamps(p.list) }

@@ -10,7 +10,7 @@ import (
 // txnStatus is the status of a transaction that holds a blocking lock.
 type txnStatus struct {
 	kind statusKind
-	// commitTS is set for statusCommitted. remainingTTL is set for statusAlive and statusPushed, and is then never 0.
+	// commitTS is set for statusCommitted. A check sets remainingTTL for statusAlive and statusPushed, never to 0.
 	commitTS     ports.Timestamp
 	remainingTTL time.Duration
 	// ttl is the TTL field from which remainingTTL was computed. It is 0 with noPrimary.

@@ -78,7 +78,7 @@ func (m *Get) start(env *sm.Env, now ports.Instant, out *sm.Effects) {
 
 func (m *Get) onReady(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	hdr := m.call.Header()
-	m.options.FillHeader(hdr, &m.resolver)
+	FillHeader(hdr, &m.options, m.readTS, &m.resolver)
 	if len(m.bypassed) > 0 {
 		hdr.ResolvedLocks = slices.Concat(hdr.ResolvedLocks, m.bypassed)
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/tikvx/tikvx/core/fanout"
+	"github.com/tikvx/tikvx/core/lock"
 	"github.com/tikvx/tikvx/core/read"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
@@ -63,8 +64,9 @@ type worker struct {
 	from, to int
 	batch    *read.BatchGet
 	page     *read.ScanPage
-	// found summarizes the range's pairs in the earlier pages.
-	found summary
+	// found summarizes the range's pairs in the earlier pages, and bypass lists the locks that those have bypassed.
+	found  summary
+	bypass *lock.Bypass `fp:"shared"`
 	// load is the number of bytes that the worker holds at one time, estimated from the original reads.
 	load int
 }
@@ -196,7 +198,7 @@ func (v *Validation) take(env *sm.Env) worker {
 		r := &v.ranges[v.nextRange]
 		v.nextRange++
 		limit := r.limit(env.Knobs.LongPage())
-		return worker{from: v.nextRange - 1, page: v.newPage(r, r.Range, limit), load: r.load(limit)}
+		return worker{from: v.nextRange - 1, page: v.newPage(r, r.Range, limit, nil), load: r.load(limit)}
 	}
 	w := worker{from: v.nextKey, batch: new(read.BatchGet)}
 	for ; v.nextKey < len(v.keys) && w.load < maxBatchLoad; v.nextKey++ {
@@ -213,9 +215,10 @@ func (v *Validation) take(env *sm.Env) worker {
 
 // newPage returns a machine that reads the first page of rest. The previous page's machine is not reused, because
 // effects of the current step may point into it.
-func (v *Validation) newPage(r *RangeRead, rest ports.KeyRange, limit int) *read.ScanPage {
-	page := new(read.ScanPage)
-	page.Init(rest, v.spec.TS, limit, r.reverse, r.keysOnly, v.options(), v.spec.Deadline)
+func (v *Validation) newPage(r *RangeRead, rest ports.KeyRange, limit int, bypass *lock.Bypass) *read.ScanPage {
+	page, options := new(read.ScanPage), v.options()
+	options.Bypass = bypass
+	page.Init(rest, v.spec.TS, limit, r.reverse, r.keysOnly, options, v.spec.Deadline)
 	return page
 }
 
@@ -280,7 +283,8 @@ func (v *Validation) comparePage(env *sm.Env, w *worker) bool {
 		r.add(&w.found, kv.Key, kv.Value)
 	}
 	if rest, more := w.page.Next(); more && w.found.pairs <= r.seen.pairs {
-		w.page = v.newPage(r, rest, r.limit(env.Knobs.LongPage()))
+		w.bypass = w.bypass.With(w.page.Bypassed())
+		w.page = v.newPage(r, rest, r.limit(env.Knobs.LongPage()), w.bypass)
 		return true
 	}
 	if w.found != r.seen {
@@ -350,6 +354,7 @@ func (w *worker) fingerprint(h *sm.Hash) {
 		w.page.Fingerprint(h)
 	}
 	w.found.fingerprint(h)
+	w.bypass.Fingerprint(h)
 	h.Int(w.load)
 }
 

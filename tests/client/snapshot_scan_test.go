@@ -60,14 +60,21 @@ func checkScansAcross(t *testing.T, prefix string, bounds []string) {
 			}
 			return nil
 		}))
-		s, err := db.Snapshot(w.Context())
+		s, err := db.Snapshot(w.Context(), app.NotFillCache())
 		w.NoErr(err)
+		plain := 0 // requests without the snapshot's options
+		w.Intercept(ports.VerbNone, func(x *sim.Exchange) {
+			if verb := x.Request.Verb(); (verb == ports.VerbScan || verb == ports.VerbBatchGet) && !x.Header.NotFillCache {
+				plain++
+			}
+		})
 		scan := func(opts ...app.ScanOption) string {
 			var keys []string
 			for kv, err := range s.Scan(w.Context(), opts...) {
 				w.NoErr(err)
 				keys = append(keys, string(kv.Key))
 			}
+			require.Zero(t, plain)
 			return strings.Join(keys, " ")
 		}
 		require.Equal(t, "a l m m"+zeros+" m-and-more z", scan())

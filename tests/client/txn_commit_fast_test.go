@@ -269,6 +269,7 @@ func TestAsyncCommitRecoveryOutlastsShortDeadlines(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			run(t, sim.Config{Splits: keys[1:]}, func(w *simtest.World, db *tikvx.Client) {
 				id := crashDuringCommit(w, keys)
+				w.Intercept(ports.VerbCheckSecondaryLocks, func(x *sim.Exchange) { x.Delay(10 * time.Millisecond) })
 				hurried := func() error {
 					ctx, cancel := context.WithTimeout(w.Context(), 20*time.Millisecond)
 					defer cancel()

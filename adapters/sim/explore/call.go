@@ -151,7 +151,12 @@ func (t *transition) complete(failed bool) {
 	default:
 		c.op, c.part = c.op+1, 0
 	}
+	if c.bypass != nil && !slices.ContainsFunc(ops[c.op:], readsSnapshot) {
+		c.bypass = nil // states that differ only in unused lists are the same
+	}
 }
+
+func readsSnapshot(op Op) bool { return op.Kind == Get || op.Kind == BatchGet || isScan(op) }
 
 // start starts m as the state machine of the current call.
 func (t *transition) start(m sm.Machine) {
@@ -169,6 +174,9 @@ func (t *transition) collect(m sm.Machine) {
 		r := t.result(m)
 		t.drive(t.session().Next(&r))
 		return
+	}
+	if m, reads := m.(interface{ Bypassed() lock.Bypass }); reads {
+		c.bypass = c.bypass.With(m.Bypassed())
 	}
 	switch m := m.(type) {
 	case *read.Get:
@@ -240,11 +248,11 @@ func (t *transition) get(op *Op) {
 		t.complete(false)
 	case op.Kind == Get:
 		m := &read.Get{}
-		m.Init(keys[0], t.c.readTS(), read.Options{}, deadline)
+		m.Init(keys[0], t.c.readTS(), read.Options{Bypass: t.c.bypass}, deadline)
 		t.start(m)
 	default:
 		m := &read.BatchGet{}
-		m.Init(keys, t.c.readTS(), read.Options{}, deadline)
+		m.Init(keys, t.c.readTS(), read.Options{Bypass: t.c.bypass}, deadline)
 		t.start(m)
 	}
 }

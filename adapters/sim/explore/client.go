@@ -29,6 +29,8 @@ type client struct {
 	machine sm.Machine
 	base    sm.Hash
 	items   []item
+	// bypass lists the transactions whose locks the program's reads have bypassed. It is nil after the last read.
+	bypass *lock.Bypass
 	// layout is the content of the client's region cache.
 	layout *layout
 	// polls and beats count the lock checks and heartbeats made so far, up to Config.Polls and Config.Beats.
@@ -188,7 +190,7 @@ func (c *client) abandon(waits func(*item) bool) {
 func (x *Explorer) internClient(c *client, stepped bool) *client {
 	if c.phase != running {
 		c.abandon(func(*item) bool { return false })
-		c.base, c.env, c.layout = *sm.NewHash(), sm.Env{}, nil
+		c.base, c.env, c.layout, c.bypass = *sm.NewHash(), sm.Env{}, nil, nil
 	} else if stepped {
 		c.hashMachines()
 		c.abandon(c.awaits)
@@ -202,6 +204,7 @@ func (x *Explorer) internClient(c *client, stepped bool) *client {
 	h.Int(c.op)
 	h.Int(c.part)
 	h.TS(c.start)
+	c.bypass.Fingerprint(&h)
 	h.Uint(uint64(c.polls))
 	h.Uint(uint64(c.beats))
 	for _, flag := range []bool{c.late, c.canceled, c.mayBeUnknown, c.answered, c.relocked, c.retriedAmbiguous} {

@@ -15,7 +15,9 @@ func advanceScenarios() []ruleScenario {
 	held := program("held", stamp, Guard.on("a"), GuardAt.on("a"), Write.on("a"))
 	share := program("share", Get.on("ac"), Put.on("a"), stamp, ShareAt.on("c"), Get.on("c"), Write.on(""))
 	child := program("child", Get.on("c"), stamp, Put.on("a"), ShareAt.on("c"), GuardAt.on("a"), Write.on(""))
+	bypasses := program("bypasses", Get.on("b"), advance, Get.on("b"))
 	return []ruleScenario{
+		inTwoRegions("engine: advance after a bypassed lock", "", bypasses, program("two phases", Write.on("ab"))),
 		inOneRegion("engine: share, then lock the primary", "c", child, writer("a")).with(Lose),
 		inOneRegion("engine: advance, then guard", "", forgets, writer("ab")).with(Lose),
 		inOneRegion("engine: advance, then read", "", rereads, writer("ab")),

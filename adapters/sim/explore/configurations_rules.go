@@ -225,12 +225,19 @@ func probeScenarios() []ruleScenario {
 	return list
 }
 
+// secondariesScenarios have an async commit whose secondaries are in two regions, which a reader checks concurrently.
+func secondariesScenarios() []ruleScenario {
+	c := inTwoRegions("async writer in three regions, and reader", "", writer("abc"), program("reader", Get.on("ac")))
+	c.bounds, c.large = []string{"b", "c"}, true
+	return []ruleScenario{c.with(Crash, Expire)}
+}
+
 // ruleConfigs returns the configurations of these scenarios that a suite adds.
 func ruleConfigs(f suite) []Config {
 	var list []Config
 	all := slices.Concat(readScenarios(), failureScenarios(), sharedScenarios(), rerunScenarios(),
 		blindWriteScenarios(), pipelinedScenarios(), advanceScenarios(), unchangedScenarios(), boundScenarios(),
-		probeScenarios())
+		probeScenarios(), secondariesScenarios())
 	for _, c := range all {
 		if f == short {
 			list = append(list, c.config(0))

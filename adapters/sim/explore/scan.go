@@ -45,7 +45,7 @@ func (t *transition) beginScan(op *Op) {
 // that region, even if the program takes only the first.
 func (t *transition) readPage(op *Op, rest ports.KeyRange) {
 	m := &read.ScanPage{}
-	m.Init(rest, t.c.readTS(), len(t.x.keys)+1, op.Kind == ScanLast, false, read.Options{}, deadline)
+	m.Init(rest, t.c.readTS(), len(t.x.keys)+1, op.Kind == ScanLast, false, read.Options{Bypass: t.c.bypass}, deadline)
 	t.start(m)
 }
 
