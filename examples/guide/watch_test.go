@@ -34,3 +34,14 @@ func TestMirrorCatchesUpAfterFaults(t *testing.T) {
 		}
 	})
 }
+
+func TestWatchFromNowSkipsEarlierCommits(t *testing.T) {
+	simulate(t, func(w *simtest.World, db *tikvx.Client) {
+		put(w, db, orders.Key("ada", 1), "earlier")
+		values := make(chan string, 2)
+		go watchFromNow(w.Context(), db, orders.Range(), func(c tikvx.Change) { values <- string(c.Value) })
+		time.Sleep(time.Second) // virtual time, in which the watch starts
+		put(w, db, orders.Key("ada", 2), "later")
+		require.Equal(w, "later", <-values)
+	})
+}
