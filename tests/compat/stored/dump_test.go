@@ -42,8 +42,8 @@ func TestRawDumpLoadsWithTimesOfExpiry(t *testing.T) {
 	})
 }
 
-func TestExportOfSecondReleaseLoads(t *testing.T) {
+func TestRelease_16f36704_ExportLoads(t *testing.T) {
 	pd := served(t, sim.Config{}, 2)
-	command(t, 0, "load", pd, second("scan.json"))
+	command(t, 0, "load", pd, file16f36704("scan.json"))
 	equal(t, "export", string(command(t, 0, "scan", pd, "--all", "--json")), string(read(t, "scan.json")))
 }

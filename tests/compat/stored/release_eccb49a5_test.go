@@ -1,6 +1,6 @@
 package stored
 
-// The files of the sixth release, eccb49a5, in the folder of that name: the folder of a backup with its settings and
+// The files of release eccb49a5, in the folder of that name: the folder of a backup with its settings and
 // notes, a bucket with its plain copy and with encrypted copies of two other jobs, a dump of tuple keys, and a
 // script of the shell. The other files are what the command has printed of these.
 
@@ -29,19 +29,19 @@ import (
 	"github.com/tikvx/tikvx/app/tuple"
 )
 
-func sixth(name string) string { return file(filepath.Join("eccb49a5", name)) }
+func fileEccb49a5(name string) string { return file(filepath.Join("eccb49a5", name)) }
 
-func readSixth(t *testing.T, name string) []byte {
+func readEccb49a5(t *testing.T, name string) []byte {
 	t.Helper()
-	text, err := os.ReadFile(sixth(name))
+	text, err := os.ReadFile(fileEccb49a5(name))
 	ok(t, err)
 	return text
 }
 
-func copySixth(t *testing.T, name string) string {
+func copyEccb49a5(t *testing.T, name string) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "copy")
-	ok(t, os.CopyFS(dir, os.DirFS(sixth(name))))
+	ok(t, os.CopyFS(dir, os.DirFS(fileEccb49a5(name))))
 	return dir
 }
 
@@ -49,9 +49,9 @@ func copySixth(t *testing.T, name string) string {
 func printedAs(t *testing.T, name string, now []byte) {
 	t.Helper()
 	if strings.HasSuffix(name, ".jsonl") {
-		covers(t, now, readSixth(t, name))
+		covers(t, now, readEccb49a5(t, name))
 	} else {
-		equal(t, name, string(now), string(readSixth(t, name)))
+		equal(t, name, string(now), string(readEccb49a5(t, name)))
 	}
 }
 
@@ -112,11 +112,11 @@ func notedOptions(store string) backup.Options {
 	}
 }
 
-func TestSixthBackup(t *testing.T) {
-	plain := copiesIn(t, sixth("bucket/plain"), backup.ReadOptions{}, 1)[0]
-	downloaded := sixth("bucket/plain/" + plain.Folder()) // has notes in place of backup.json and settings.json
+func TestRelease_eccb49a5_Backup(t *testing.T) {
+	plain := copiesIn(t, fileEccb49a5("bucket/plain"), backup.ReadOptions{}, 1)[0]
+	downloaded := fileEccb49a5("bucket/plain/" + plain.Folder()) // has notes in place of backup.json and settings.json
 	for name, dir := range map[string]fs.FS{
-		"folder": os.DirFS(sixth("noted")), "copy": plain, "download": os.DirFS(downloaded),
+		"folder": os.DirFS(fileEccb49a5("noted")), "copy": plain, "download": os.DirFS(downloaded),
 	} {
 		equal(t, name, recorded(t, dir, true), "keep 720h0m0s, every 10s and 25s, 3 keys, damaged []: 1-39")
 		for second, want := range notedMoments {
@@ -128,9 +128,9 @@ func TestSixthBackup(t *testing.T) {
 		inside.Range.End = []byte("d")
 		equal(t, name+" without the compared keys", pairsOf(t, dir, inside), "a=2;")
 	}
-	printedAs(t, "noted-changes.txt", command(t, 0, "backup", "changes", sixth("noted")))
+	printedAs(t, "noted-changes.txt", command(t, 0, "backup", "changes", fileEccb49a5("noted")))
 	printedAs(t, "noted-changes.jsonl",
-		bucket(sixth("bucket")).command(t, 0, "backup", "changes", "s3://bucket/plain", "--json"))
+		bucket(fileEccb49a5("bucket")).command(t, 0, "backup", "changes", "s3://bucket/plain", "--json"))
 }
 
 // unreachable is a bucket during an outage.
@@ -141,9 +141,9 @@ func (unreachable) List(context.Context, string) ([]backup.Object, error) {
 }
 
 // A later job continues the folder and its copy without a gap, with the recorded retention and barrier.
-func TestSixthBackupIsContinued(t *testing.T) {
-	dir, store := copySixth(t, "noted"), copySixth(t, "bucket/plain")
-	barrier := objects(t, readSixth(t, "noted/settings.json"))[0]["barrier"]
+func TestRelease_eccb49a5_BackupIsContinued(t *testing.T) {
+	dir, store := copyEccb49a5(t, "noted"), copyEccb49a5(t, "bucket/plain")
+	barrier := objects(t, readEccb49a5(t, "noted/settings.json"))[0]["barrier"]
 	withSource(t, sim.Config{}, func(s source) {
 		s.at(35, "a", "last", "c", "", "row", "3")
 		s.at(50, "c", gone) // while no job runs
@@ -175,8 +175,8 @@ func TestSixthBackupIsContinued(t *testing.T) {
 
 // bucket/sealed has encrypted copies of two jobs whose folders are lost. The first has a mismatch, and the second is of
 // an empty cluster.
-func TestSixthEncryptedCopies(t *testing.T) {
-	id, store := identity(t), sixth("bucket/sealed")
+func TestRelease_eccb49a5_EncryptedCopies(t *testing.T) {
+	id, store := identity(t), fileEccb49a5("bucket/sealed")
 	users := backup.Options{
 		Range: tikvx.PrefixRange([]byte("user/")), Every: 10 * time.Second, DumpEvery: 15 * time.Second,
 	}
@@ -194,7 +194,7 @@ func TestSixthEncryptedCopies(t *testing.T) {
 	equal(t, "an earlier moment", pairsOf(t, open, backup.ExportOptions{At: afterNewYear(17)}), "mismatch")
 
 	// The note has the mismatch too, for a copy that lacks the marker. A later job adds no plain object.
-	other := copySixth(t, "bucket/sealed")
+	other := copyEccb49a5(t, "bucket/sealed")
 	markers, _ := filepath.Glob(filepath.Join(other, "*", "mismatch-*"))
 	ok(t, os.Remove(markers[0]))
 	equal(t, "without the marker", recorded(t, copiesIn(t, other, backup.ReadOptions{}, 2)[0], false), first)
@@ -207,7 +207,7 @@ func TestSixthEncryptedCopies(t *testing.T) {
 		}
 	})
 
-	s3, key, pd := bucket(sixth("bucket")), filepath.Join(t.TempDir(), "key.txt"), served(t, sim.Config{}, 2)
+	s3, key, pd := bucket(fileEccb49a5("bucket")), filepath.Join(t.TempDir(), "key.txt"), served(t, sim.Config{}, 2)
 	ok(t, os.WriteFile(key, []byte(id.String()+"\n"), 0o600))
 	job := "s3://bucket/sealed/" + open.Folder()
 	covers(t, s3.command(t, 1, "backup", "status", "s3://bucket/sealed", "--json"),
@@ -232,7 +232,7 @@ func elements[A tuple.Element](t *testing.T, name string, values ...A) (pairs []
 }
 
 // Each type of element has the bytes, the order and the notation that it had.
-func TestSixthTuples(t *testing.T) {
+func TestRelease_eccb49a5_Tuples(t *testing.T) {
 	orders := tuple.Of2[string, uint64](tuple.New("shop").Sub("order"))
 	ascending := slices.Concat(
 		elements(t, "bool", false, true),
@@ -250,7 +250,7 @@ func TestSixthTuples(t *testing.T) {
 		[]string{string(tuple.Of4[int8, bool, []byte, float64](tuple.New("wide")).Key(-7, true, nil, 0.25)), "four"},
 	)
 	withSource(t, sim.Config{}, func(s source) {
-		_, err := dump.Load(s.Context(), s.db, bytes.NewReader(readSixth(t, "tuples.jsonl")), dump.LoadOptions{})
+		_, err := dump.Load(s.Context(), s.db, bytes.NewReader(readEccb49a5(t, "tuples.jsonl")), dump.LoadOptions{})
 		s.NoErr(err)
 		snap, err := s.db.Snapshot(s.Context())
 		s.NoErr(err)
@@ -266,7 +266,7 @@ func TestSixthTuples(t *testing.T) {
 		`"\x02shop\x00\xff" "\x02shop\x00\x02order\x00\x00"`)
 }
 
-func TestSixthShell(t *testing.T) {
+func TestRelease_eccb49a5_Shell(t *testing.T) {
 	pd := served(t, sim.Config{}, 2)
 	shell := func(status int, script []byte) []byte {
 		t.Helper()
@@ -279,13 +279,13 @@ func TestSixthShell(t *testing.T) {
 		}
 		return out
 	}
-	command(t, 0, pd, "--timeout=1m", "load", sixth("tuples.jsonl"))
+	command(t, 0, pd, "--timeout=1m", "load", fileEccb49a5("tuples.jsonl"))
 	printedAs(t, "tuples.txt", command(t, 0, pd, "--timeout=1m", "scan", "--key-format=tuple"))
 	var checks []byte // what was printed names the same keys
-	for line := range bytes.Lines(readSixth(t, "tuples.txt")) {
+	for line := range bytes.Lines(readEccb49a5(t, "tuples.txt")) {
 		checks = append(append(checks, "expect "...), line...)
 	}
 	shell(0, checks)
-	printedAs(t, "shell-output.txt", shell(0, readSixth(t, "shell.txt")))
-	shell(1, readSixth(t, "shell.txt")) // it has committed, so its first expect fails
+	printedAs(t, "shell-output.txt", shell(0, readEccb49a5(t, "shell.txt")))
+	shell(1, readEccb49a5(t, "shell.txt")) // it has committed, so its first expect fails
 }

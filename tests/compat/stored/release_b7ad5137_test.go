@@ -1,6 +1,6 @@
 package stored
 
-// The files of the fifth release, b7ad5137, in the folder of that name: three folders of continuous backups, what PD
+// The files of release b7ad5137, in the folder of that name: three folders of continuous backups, what PD
 // and the exports had of the first, the records of leases, and a fault script.
 
 import (
@@ -31,11 +31,11 @@ func afterNewYear(seconds int) tikvx.Timestamp {
 	return tikvx.TimestampAt(newYear.Add(time.Duration(seconds) * time.Second))
 }
 
-func fifth(name string) string { return file(filepath.Join("b7ad5137", name)) }
+func fileB7ad5137(name string) string { return file(filepath.Join("b7ad5137", name)) }
 
-func readFifth(t *testing.T, name string) []byte {
+func readB7ad5137(t *testing.T, name string) []byte {
 	t.Helper()
-	text, err := os.ReadFile(fifth(name))
+	text, err := os.ReadFile(fileB7ad5137(name))
 	ok(t, err)
 	return text
 }
@@ -146,7 +146,7 @@ func hasMoments(t *testing.T, dir string, moments map[int]string) {
 func copyFolder(t *testing.T, name string) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), name)
-	ok(t, os.CopyFS(dir, os.DirFS(fifth(name))))
+	ok(t, os.CopyFS(dir, os.DirFS(fileB7ad5137(name))))
 	return dir
 }
 
@@ -166,18 +166,18 @@ var (
 	}
 )
 
-func TestFifthBackup(t *testing.T) {
-	dir := fifth("items")
+func TestRelease_b7ad5137_Backup(t *testing.T) {
+	dir := fileB7ad5137("items")
 	equal(t, "the folder", described(t, dir),
 		`cluster 7000000000000000001, "item/" to "item0\xff", 2 bases, 6 segments, damaged []: 1-44`)
 	hasMoments(t, dir, itemMoments)
 	for _, second := range []int{4, 17, 40} {
 		name := fmt.Sprintf("items-at-%d.jsonl", second)
 		now := command(t, 0, "backup", "export", dir, "--at", fmt.Sprint(uint64(afterNewYear(second))))
-		_, rows, _ := bytes.Cut(readFifth(t, name), []byte("\n")) // a later version may write another first line
+		_, rows, _ := bytes.Cut(readB7ad5137(t, name), []byte("\n")) // a later version may write another first line
 		_, now, _ = bytes.Cut(now, []byte("\n"))
 		covers(t, now, rows)
-		command(t, 0, "load", "--verify", fifth(name))
+		command(t, 0, "load", "--verify", fileB7ad5137(name))
 	}
 
 	// The older base with all segments has the newest moment too, and so has the newer base without the files
@@ -192,9 +192,9 @@ func TestFifthBackup(t *testing.T) {
 
 // A later job continues the folder without a gap: with the barrier that the release has left in PD, and after that
 // has expired.
-func TestFifthBackupIsContinued(t *testing.T) {
+func TestRelease_b7ad5137_BackupIsContinued(t *testing.T) {
 	var left []tikvx.Barrier
-	ok(t, json.Unmarshal(readFifth(t, "items-barriers.json"), &left))
+	ok(t, json.Unmarshal(readB7ad5137(t, "items-barriers.json"), &left))
 	for _, barriers := range [][]tikvx.Barrier{left, nil} {
 		dir := copyFolder(t, "items")
 		withSource(t, sim.Config{}, func(s source) {
@@ -224,8 +224,8 @@ func TestFifthBackupIsContinued(t *testing.T) {
 
 // The folder "troubled" is of a whole cluster, so its segments are not exact. It has a mismatch, a gap, and a base
 // that is unchecked because a segment was away.
-func TestFifthTroubledBackup(t *testing.T) {
-	dir := fifth("troubled")
+func TestRelease_b7ad5137_TroubledBackup(t *testing.T) {
+	dir := fileB7ad5137("troubled")
 	equal(t, "the folder", described(t, dir),
 		`cluster 7000000000000000001, "" to "", 4 bases, 8 segments, damaged []: 1-1 1-20 (mismatch) 21-26 1010-1036`)
 	hasMoments(t, dir, map[int]string{7: "mismatch", 24: "a=2;row=2;", 500: "gap", 1028: "a=3;row=2;", 1034: "a=3;"})
@@ -242,7 +242,7 @@ func TestFifthTroubledBackup(t *testing.T) {
 }
 
 // The folder "tenant" is of a keyspace, and only that keyspace continues it.
-func TestFifthKeyspaceBackup(t *testing.T) {
+func TestRelease_b7ad5137_KeyspaceBackup(t *testing.T) {
 	cfg := sim.Config{API: sim.APIV2, Keyspaces: []tikvx.Keyspace{{ID: 7, Name: "shop"}, {ID: 8, Name: "copy"}}}
 	dir := copyFolder(t, "tenant")
 	withSource(t, cfg, func(s source) {
@@ -258,11 +258,11 @@ func TestFifthKeyspaceBackup(t *testing.T) {
 }
 
 // The records of leases, as a dump has them: renewed and with a value, with bytes that are no text, and expired.
-func TestFifthLeases(t *testing.T) {
+func TestRelease_b7ad5137_Leases(t *testing.T) {
 	withSource(t, sim.Config{}, func(s source) {
 		ctx, ada := s.Context(), []byte("members/ada")
 		s.at(20)
-		_, err := dump.Load(ctx, s.db, bytes.NewReader(readFifth(t, "leases.jsonl")), dump.LoadOptions{})
+		_, err := dump.Load(ctx, s.db, bytes.NewReader(readB7ad5137(t, "leases.jsonl")), dump.LoadOptions{})
 		s.NoErr(err)
 		snap, err := s.db.Snapshot(ctx)
 		s.NoErr(err)
@@ -289,10 +289,10 @@ func TestFifthLeases(t *testing.T) {
 	})
 }
 
-func TestFifthScript(t *testing.T) {
+func TestRelease_b7ad5137_Script(t *testing.T) {
 	withSource(t, sim.Config{}, func(s source) {
 		ctx, ada := s.Context(), s.Client("ada")
-		s.Script(string(readFifth(t, "faults.txt")))
+		s.Script(string(readB7ad5137(t, "faults.txt")))
 		var passed []time.Duration
 		for _, key := range []string{"paused", "ahead", "back"} {
 			before, err := s.db.Timestamp(ctx)

@@ -1,6 +1,6 @@
 package stored
 
-// The files of the third release, b5bf1abb, in the folder of that name. An interrupted load leaves no file: it is
+// The files of release b5bf1abb, in the folder of that name. An interrupted load leaves no file: it is
 // finished from the dump and from what the cluster has.
 
 import (
@@ -20,11 +20,11 @@ import (
 	"github.com/tikvx/tikvx/app/dump"
 )
 
-func third(name string) string { return file(filepath.Join("b5bf1abb", name)) }
+func fileB5bf1abb(name string) string { return file(filepath.Join("b5bf1abb", name)) }
 
-func readThird(t *testing.T, name string) []byte {
+func readB5bf1abb(t *testing.T, name string) []byte {
 	t.Helper()
-	text, err := os.ReadFile(third(name))
+	text, err := os.ReadFile(fileB5bf1abb(name))
 	ok(t, err)
 	return text
 }
@@ -52,18 +52,18 @@ func hasDumped(t *testing.T, pairs [][2]string, args ...string) {
 }
 
 // Dumps of transactional keys: of all, compressed, of a range whose end is no text, and of an empty range.
-func TestThirdDumps(t *testing.T) {
+func TestRelease_b5bf1abb_Dumps(t *testing.T) {
 	for name, pairs := range map[string][][2]string{
 		"all.jsonl": dumped, "all.jsonl.gz": dumped, "range.jsonl": dumped[3:5], "empty.jsonl": nil,
 	} {
 		pd := served(t, sim.Config{}, 2)
-		covers(t, command(t, 0, pd, "load", "--json", third(name)),
+		covers(t, command(t, 0, pd, "load", "--json", fileB5bf1abb(name)),
 			fmt.Appendf(nil, `{"raw":false,"keys":%d,"written":%[1]d}`, len(pairs)))
 		hasDumped(t, pairs, pd)
 	}
 
 	// The first line is read, too, and a dump that was cut off or changed stays refused.
-	whole := readThird(t, "range.jsonl")
+	whole := readB5bf1abb(t, "range.jsonl")
 	try(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
 		load := func(text []byte) (dump.LoadReport, error) {
 			return dump.Load(w.Context(), db, bytes.NewReader(text), dump.LoadOptions{DryRun: true})
@@ -81,45 +81,46 @@ func TestThirdDumps(t *testing.T) {
 }
 
 // A load was interrupted after some of its keys, and a later version finishes it.
-func TestThirdLoadIsFinished(t *testing.T) {
+func TestRelease_b5bf1abb_LoadIsFinished(t *testing.T) {
 	pd := served(t, sim.Config{}, 2)
-	command(t, 0, pd, "load", third("range.jsonl"))
-	covers(t, command(t, 0, pd, "load", "--json", third("all.jsonl.gz")), []byte(`{"keys":7,"written":5,"existing":2}`))
+	command(t, 0, pd, "load", fileB5bf1abb("range.jsonl"))
+	covers(t, command(t, 0, pd, "load", "--json", fileB5bf1abb("all.jsonl.gz")),
+		[]byte(`{"keys":7,"written":5,"existing":2}`))
 	hasDumped(t, dumped, pd)
 }
 
 // Dumps of raw keys, with and without their times of expiry. They are loaded a day later.
-func TestThirdRawDumps(t *testing.T) {
+func TestRelease_b5bf1abb_RawDumps(t *testing.T) {
 	cfg := sim.Config{API: sim.APIV1TTL, RawKeys: true}
 	days := func(pd, key string) float64 {
 		left := objects(t, command(t, 0, pd, "raw", "ttl", "--json", key))[0]["ttl_seconds"].(float64)
 		return (time.Duration(left) * time.Second).Round(time.Hour).Hours() / 24
 	}
 	pd := served(t, cfg, 2)
-	covers(t, command(t, 0, pd, "load", "--json", third("raw-ttls.jsonl")),
+	covers(t, command(t, 0, pd, "load", "--json", fileB5bf1abb("raw-ttls.jsonl")),
 		[]byte(`{"raw":true,"keys":3,"written":2,"expired":1}`))
 	hasDumped(t, [][2]string{{"empty", ""}, {"week", "\x00\xff"}}, pd, "--raw")
 	equal(t, "the days that are left", fmt.Sprint(days(pd, "empty"), days(pd, "week")), "0 6")
 
 	pd = served(t, cfg, 2)
-	command(t, 0, pd, "load", third("raw.jsonl.gz"))
+	command(t, 0, pd, "load", fileB5bf1abb("raw.jsonl.gz"))
 	hasDumped(t, [][2]string{{"empty", ""}, {"hour", "brief"}, {"week", "\x00\xff"}}, pd, "--raw")
 	equal(t, "the days that are left", days(pd, "hour"), 0.0)
 }
 
 // The dump of a keyspace loads into another keyspace, and into a cluster without keyspaces.
-func TestThirdKeyspaceDump(t *testing.T) {
+func TestRelease_b5bf1abb_KeyspaceDump(t *testing.T) {
 	cfg := sim.Config{API: sim.APIV2, Keyspaces: []tikvx.Keyspace{{ID: 7, Name: "shop"}, {ID: 8, Name: "copy"}}}
 	for _, to := range [][]string{{served(t, cfg, 2), "--keyspace=copy"}, {served(t, sim.Config{}, 2)}} {
-		command(t, 0, append(to, "load", third("keyspace.jsonl"))...)
+		command(t, 0, append(to, "load", fileB5bf1abb("keyspace.jsonl"))...)
 		hasDumped(t, dumped, to...)
 	}
 }
 
 // Each line of a fault script is understood, and strikes.
-func TestThirdScript(t *testing.T) {
+func TestRelease_b5bf1abb_Script(t *testing.T) {
 	try(t, sim.Config{Stores: 4, Splits: [][]byte{[]byte("m")}}, func(w *simtest.World, _ *tikvx.Client) {
-		w.Script(string(readThird(t, "faults.txt")))
+		w.Script(string(readB5bf1abb(t, "faults.txt")))
 		for i, name := range []string{"ada", "bob", "eve", "joe"} {
 			db, times := w.Client(name), 1
 			if i == 0 {
@@ -147,7 +148,7 @@ func TestThirdScript(t *testing.T) {
 }
 
 // The transcript of a search that has reordered two tasks, with the transactions in its comments.
-func TestThirdTranscript(t *testing.T) {
+func TestRelease_b5bf1abb_Transcript(t *testing.T) {
 	test := func(w *simtest.World, db *tikvx.Client) {
 		for i, name := range []string{"a", "b"} {
 			w.Go(name, func(ctx context.Context) error {

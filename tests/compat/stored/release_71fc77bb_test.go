@@ -1,6 +1,6 @@
 package stored
 
-// The files of the fourth release, 71fc77bb, in the folder of that name. Its dumps still have version 1.
+// The files of release 71fc77bb, in the folder of that name. Its dumps still have version 1.
 
 import (
 	"bytes"
@@ -18,32 +18,33 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 )
 
-func fourth(name string) string { return file(filepath.Join("71fc77bb", name)) }
+func file71fc77bb(name string) string { return file(filepath.Join("71fc77bb", name)) }
 
-func readFourth(t *testing.T, name string) []byte {
+func read71fc77bb(t *testing.T, name string) []byte {
 	t.Helper()
-	text, err := os.ReadFile(fourth(name))
+	text, err := os.ReadFile(file71fc77bb(name))
 	ok(t, err)
 	return text
 }
 
 // A dump with an empty transactional value loads without a flag.
-func TestFourthEmptyValue(t *testing.T) {
+func TestRelease_71fc77bb_EmptyValue(t *testing.T) {
 	pd := served(t, sim.Config{TiKV85: true}, 2)
-	covers(t, command(t, 0, pd, "load", "--json", fourth("empty-value.jsonl")), []byte(`{"keys":2,"written":2}`))
+	covers(t, command(t, 0, pd, "load", "--json", file71fc77bb("empty-value.jsonl")), []byte(`{"keys":2,"written":2}`))
 	hasDumped(t, [][2]string{{"empty", ""}, {"full", "text"}}, pd)
 }
 
 // A dump with the empty raw key loads without a flag.
-func TestFourthEmptyKey(t *testing.T) {
+func TestRelease_71fc77bb_EmptyKey(t *testing.T) {
 	pd := served(t, sim.Config{API: sim.APIV1TTL, RawKeys: true}, 2)
-	covers(t, command(t, 0, pd, "load", "--json", fourth("empty-key.jsonl")), []byte(`{"raw":true,"keys":2,"written":2}`))
+	covers(t, command(t, 0, pd, "load", "--json", file71fc77bb("empty-key.jsonl")),
+		[]byte(`{"raw":true,"keys":2,"written":2}`))
 	hasDumped(t, [][2]string{{"", "root"}, {"a", ""}}, pd, "--raw")
 }
 
-func TestFourthScript(t *testing.T) {
+func TestRelease_71fc77bb_Script(t *testing.T) {
 	try(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
-		w.Script(string(readFourth(t, "faults.txt")))
+		w.Script(string(read71fc77bb(t, "faults.txt")))
 		for _, key := range []string{"other", "home", "my key", "\x00\xff"} {
 			w.NoErr(add(w.Context(), db, key, "x"))
 		}
@@ -59,7 +60,7 @@ func TestFourthScript(t *testing.T) {
 
 // The position of a watch is a timestamp, here in decimal digits as the command prints it. A later version resumes
 // there.
-func TestFourthWatchPosition(t *testing.T) {
+func TestRelease_71fc77bb_WatchPosition(t *testing.T) {
 	try(t, sim.Config{Epoch: 1767225600000}, func(w *simtest.World, db *tikvx.Client) {
 		ctx := w.Context()
 		next := func(after tikvx.Timestamp) tikvx.WatchBatch {
@@ -73,7 +74,7 @@ func TestFourthWatchPosition(t *testing.T) {
 		start, err := db.Timestamp(ctx)
 		w.NoErr(errors.Join(err, add(ctx, db, "k", "before")))
 		next(start)
-		position, err := strconv.ParseUint(string(bytes.TrimSpace(readFourth(t, "position.txt"))), 10, 64)
+		position, err := strconv.ParseUint(string(bytes.TrimSpace(read71fc77bb(t, "position.txt"))), 10, 64)
 		w.NoErr(err)
 		time.Sleep(time.Minute)
 		w.NoErr(add(ctx, db, "k", ", after"))

@@ -1,6 +1,6 @@
 package stored
 
-// The files of the second release, 16f36704, in the folder of that name.
+// The files of release 16f36704, in the folder of that name.
 
 import (
 	"bytes"
@@ -32,11 +32,11 @@ var program string
 
 func TestMain(m *testing.M) { os.Exit(tool.Main(m, &program)) }
 
-func second(name string) string { return file(filepath.Join("16f36704", name)) }
+func file16f36704(name string) string { return file(filepath.Join("16f36704", name)) }
 
 func read(t *testing.T, name string) []byte {
 	t.Helper()
-	text, err := os.ReadFile(second(name))
+	text, err := os.ReadFile(file16f36704(name))
 	ok(t, err)
 	return text
 }
@@ -107,7 +107,7 @@ func covers(t *testing.T, now, then []byte) {
 }
 
 // A run of the subtest "fast" of RunBoth, with locks, in which the test chooses what is written.
-func TestSecondTranscript(t *testing.T) {
+func TestRelease_16f36704_Transcript(t *testing.T) {
 	cfg := sim.Config{Faults: sim.FaultsOf(sim.FaultSplit, sim.FaultTransfer, sim.FaultDestroyPeer)}
 	list, first := "", tikvx.Commit{}
 	test := func(w *simtest.World, db *tikvx.Client) {
@@ -134,7 +134,7 @@ func TestSecondTranscript(t *testing.T) {
 }
 
 // A log with a decision at each site: sites keep their names.
-func TestSecondSites(t *testing.T) {
+func TestRelease_16f36704_Sites(t *testing.T) {
 	const sites = 34
 	log, err := sim.ReadDecisions(bytes.NewReader(read(t, "sites.txt")))
 	ok(t, err)
@@ -145,10 +145,10 @@ func TestSecondSites(t *testing.T) {
 }
 
 // Records with every kind of line that a working client writes.
-func TestSecondRecords(t *testing.T) {
-	shop, report := copyOf(t, "record-shop.txt"), second("record-report.txt")
+func TestRelease_16f36704_Records(t *testing.T) {
+	shop, report := copyOf(t, "record-shop.txt"), file16f36704("record-report.txt")
 	equal(t, "the audit", string(command(t, 0, "audit", shop, report)), "audit: ok calls=15 anomalies=0\n")
-	covers(t, command(t, 1, "audit", "--json", shop, report, second("record-misled.txt")), fmt.Appendf(nil,
+	covers(t, command(t, 1, "audit", "--json", shop, report, file16f36704("record-misled.txt")), fmt.Appendf(nil,
 		`{"anomaly":"lost commit","key_hash":"%.8x"}`+"\n"+`{"ok":false,"anomalies":1}`, sha256.Sum256([]byte("stock"))))
 
 	// A later process appends to the file.
@@ -158,7 +158,7 @@ func TestSecondRecords(t *testing.T) {
 
 // A program has died in a flashback before it closed a region, and a later version resumes the job. The cluster has
 // only the job's barrier, which is stored beside it.
-func TestSecondFlashbackIsResumed(t *testing.T) {
+func TestRelease_16f36704_FlashbackIsResumed(t *testing.T) {
 	prices := tikvx.PrefixRange([]byte("price/"))
 	// past writes the history that the cluster had when the job was stored.
 	past := func(w *simtest.World, db *tikvx.Client) {
@@ -200,7 +200,7 @@ func TestSecondFlashbackIsResumed(t *testing.T) {
 }
 
 // The file that the command flashback leaves: its job is not run again, and --end takes it.
-func TestSecondFlashbackHasEnded(t *testing.T) {
+func TestRelease_16f36704_FlashbackHasEnded(t *testing.T) {
 	pd, path := served(t, sim.Config{}, 2), copyOf(t, "flashback-ended.json")
 	command(t, 0, pd, "put", "price/tea", "12")
 	command(t, 2, pd, "flashback", "--job", path)
@@ -209,7 +209,7 @@ func TestSecondFlashbackHasEnded(t *testing.T) {
 }
 
 // Transaction IDs, as a program notes them before it commits: one without a keyspace, one with. Neither is committed.
-func TestSecondTransactionIDs(t *testing.T) {
+func TestRelease_16f36704_TransactionIDs(t *testing.T) {
 	cfg := sim.Config{Keyspaces: []ports.Keyspace{{ID: 7, Name: "eu-shop"}}}
 	pd, lines := served(t, cfg, 2), strings.Fields(string(read(t, "transactions.txt")))
 	for i, keyspace := range []string{"", "eu-shop"} {
@@ -224,7 +224,7 @@ func TestSecondTransactionIDs(t *testing.T) {
 }
 
 // An export is put into a new cluster, which then has the same export and the same checksum.
-func TestSecondExport(t *testing.T) {
+func TestRelease_16f36704_Export(t *testing.T) {
 	put := func(pd string, key, value []byte) {
 		command(t, 0, pd, "put", "--raw", "--key-format=hex", "--value-format=hex",
 			hex.EncodeToString(key), hex.EncodeToString(value))

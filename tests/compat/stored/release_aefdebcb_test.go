@@ -1,6 +1,6 @@
 package stored
 
-// The files of the seventh release, aefdebcb, in the folder of that name: transcripts with the application's faults and
+// The files of release aefdebcb, in the folder of that name: transcripts with the application's faults and
 // of searches, the folder and the copy of a keyspace's backup with two histories, a base whose first line was changed
 // in place, and a compressed dump.
 
@@ -25,12 +25,12 @@ import (
 	"github.com/tikvx/tikvx/app/tuple"
 )
 
-func seventh(name string) string { return file(filepath.Join("aefdebcb", name)) }
+func fileAefdebcb(name string) string { return file(filepath.Join("aefdebcb", name)) }
 
-func copySeventh(t *testing.T, name string) string {
+func copyAefdebcb(t *testing.T, name string) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "copy")
-	ok(t, os.CopyFS(dir, os.DirFS(seventh(name))))
+	ok(t, os.CopyFS(dir, os.DirFS(fileAefdebcb(name))))
 	return dir
 }
 
@@ -41,10 +41,10 @@ func inKeyspace(t *testing.T, name string, test func(source)) {
 	withSource(t, cfg, test, tikvx.WithKeyspace(name))
 }
 
-// seventhTranscript reads a file, whose text must be what is written again.
-func seventhTranscript(t *testing.T, name string) *simtest.Transcript {
+// transcriptAefdebcb reads a file, whose text must be what is written again.
+func transcriptAefdebcb(t *testing.T, name string) *simtest.Transcript {
 	t.Helper()
-	tr, err := simtest.ReadTranscript(seventh(name))
+	tr, err := simtest.ReadTranscript(fileAefdebcb(name))
 	ok(t, err)
 	return transcript(t, filepath.Join("aefdebcb", name), tr.Seed, tr.Len())
 }
@@ -62,7 +62,7 @@ func meets(t *testing.T, name string, r *simtest.Result, failure string, hangsOn
 }
 
 // The shrunk transcripts of six mistakes, each of which needs one class of the application's faults.
-func TestSeventhApplicationFaults(t *testing.T) {
+func TestRelease_aefdebcb_ApplicationFaults(t *testing.T) {
 	for name, class := range map[string]sim.Fault{
 		"cut-off": sim.FaultCutOff, "conflict": sim.FaultConflict, "stall": sim.FaultStall,
 		"suspension": sim.FaultSuspension, "clocks": sim.FaultClocks, "kill": sim.FaultKill,
@@ -88,14 +88,14 @@ func TestSeventhApplicationFaults(t *testing.T) {
 			w.Wait()
 		}
 		cfg := sim.Config{Faults: sim.AllFaults | sim.AppFaults}
-		r := simtest.Replay(t, cfg, seventhTranscript(t, name+".log"), test)
+		r := simtest.Replay(t, cfg, transcriptAefdebcb(t, name+".log"), test)
 		equal(t, "a fault in "+name+".log", r.Counts[class] > 0, true)
 		meets(t, name+".log", r, "the writer has met a "+name, class == sim.FaultCutOff)
 	}
 }
 
 // The transcripts of searches in all orders.
-func TestSeventhSearches(t *testing.T) {
+func TestRelease_aefdebcb_Searches(t *testing.T) {
 	for _, c := range []struct {
 		name, list string
 		bounds     sim.Bounds
@@ -115,29 +115,29 @@ func TestSeventhSearches(t *testing.T) {
 			}
 		}
 		name := c.name + ".log"
-		r := simtest.Replay(t, sim.Config{}, seventhTranscript(t, name), test)
+		r := simtest.Replay(t, sim.Config{}, transcriptAefdebcb(t, name), test)
 		equal(t, "kills in "+name, int(r.Counts[sim.FaultKill]), c.bounds.Kills)
 		meets(t, name, r, "the list is "+c.list, c.bounds.Kills > 0)
 	}
 }
 
 // A transcript with every setting, class and site: they keep their names.
-func TestSeventhWords(t *testing.T) {
+func TestRelease_aefdebcb_Words(t *testing.T) {
 	transcript(t, "aefdebcb/words.log", 7, 41)
 }
 
 // A host has returned from a disk snapshot, and lost the write of "b". Only the first subfolder of the copy has that
 // write. The folder and the second subfolder have what followed.
-func TestSeventhHistories(t *testing.T) {
-	copies := copiesIn(t, seventh("bucket/shop"), backup.ReadOptions{}, 2)
+func TestRelease_aefdebcb_Histories(t *testing.T) {
+	copies := copiesIn(t, fileAefdebcb("bucket/shop"), backup.ReadOptions{}, 2)
 	for name, c := range map[string]struct {
 		dir            fs.FS
 		moments, pairs string
 	}{
-		"folder":   {os.DirFS(seventh("returned")), "1-86", "a=1;c=later;"},
+		"folder":   {os.DirFS(fileAefdebcb("returned")), "1-86", "a=1;c=later;"},
 		"first":    {copies[0], "1-26", "a=1;b=lost;"},
 		"second":   {copies[1], "68-86", "a=1;c=later;"},
-		"download": {os.DirFS(seventh("bucket/shop/" + copies[1].Folder())), "68-86", "a=1;c=later;"},
+		"download": {os.DirFS(fileAefdebcb("bucket/shop/" + copies[1].Folder())), "68-86", "a=1;c=later;"},
 	} {
 		equal(t, name, recorded(t, c.dir, true), "keep 168h0m0s, every 20s and 24h0m0s, 1 keys, damaged []: "+c.moments)
 		equal(t, name, pairsOf(t, c.dir, backup.ExportOptions{}), c.pairs)
@@ -146,7 +146,7 @@ func TestSeventhHistories(t *testing.T) {
 			fmt.Sprintln(copies[0].Folder(), 7, "shop", nil))
 	}
 
-	s3 := bucket(seventh("bucket"))
+	s3 := bucket(fileAefdebcb("bucket"))
 	first, second := "s3://bucket/shop/"+copies[0].Folder(), "s3://bucket/shop/"+copies[1].Folder()
 	const job = `{"url":%q,"keyspace_id":7,"keyspace_name":"shop"}` + "\n"
 	covers(t, s3.command(t, 0, "backup", "status", "s3://bucket/shop", "--json"), fmt.Appendf(nil, job+job, first, second))
@@ -155,7 +155,7 @@ func TestSeventhHistories(t *testing.T) {
 	equal(t, "the restored keys", string(command(t, 0, pd, "--keyspace=shop", "--timeout=1m", "scan")), "a\t1\nb\tlost\n")
 
 	// A note records the size of its base, so a short object is found without reading it.
-	short := copySeventh(t, "bucket/shop/"+copies[1].Folder())
+	short := copyAefdebcb(t, "bucket/shop/"+copies[1].Folder())
 	bases, _ := filepath.Glob(filepath.Join(short, "base-*"))
 	ok(t, os.Truncate(bases[0], 200))
 	s, err := backup.Inspect(t.Context(), copiesIn(t, short, backup.ReadOptions{}, 1)[0], backup.InspectOptions{})
@@ -163,8 +163,8 @@ func TestSeventhHistories(t *testing.T) {
 }
 
 // A later job continues the folder and the second subfolder without a gap, and leaves the first one alone.
-func TestSeventhBackupIsContinued(t *testing.T) {
-	dir, store := copySeventh(t, "returned"), copySeventh(t, "bucket/shop")
+func TestRelease_aefdebcb_BackupIsContinued(t *testing.T) {
+	dir, store := copyAefdebcb(t, "returned"), copyAefdebcb(t, "bucket/shop")
 	opts := backup.Options{
 		Every: 20 * time.Second, Copy: &backup.CopyOptions{Store: bucket(store), Name: "s3://bucket/shop"},
 	}
@@ -193,8 +193,8 @@ func TestSeventhBackupIsContinued(t *testing.T) {
 }
 
 // Each of the histories that eccb49a5 has mixed can be chosen.
-func TestSeventhReadsMixedCopy(t *testing.T) {
-	mixed, at := copiesIn(t, sixth("mixed"), backup.ReadOptions{}, 1)[0], afterNewYear(22)
+func TestRelease_aefdebcb_ReadsMixedCopy(t *testing.T) {
+	mixed, at := copiesIn(t, fileEccb49a5("mixed"), backup.ReadOptions{}, 1)[0], afterNewYear(22)
 	_, err := backup.Export(t.Context(), mixed, io.Discard, backup.ExportOptions{At: at})
 	if !errors.Is(err, backup.ErrDiverged) {
 		t.Errorf("without a choice: %v", err)
@@ -206,7 +206,7 @@ func TestSeventhReadsMixedCopy(t *testing.T) {
 	equal(t, "the lost write",
 		pairsOf(t, mixed, backup.ExportOptions{At: at, WithoutHistory: []string{later}}), "a=1;b=lost;")
 	equal(t, "the return", pairsOf(t, mixed, backup.ExportOptions{WithoutHistory: []string{earlier}}), "a=1;c=later;")
-	s3 := bucket(sixth(""))
+	s3 := bucket(fileEccb49a5(""))
 	s3.command(t, 1, "backup", "status", "s3://bucket/mixed", "--verify")
 	covers(t, s3.command(t, 0, "backup", "changes", "s3://bucket/mixed", "--without-history", later, "--json"),
 		[]byte(`{"key":"b"}`))
@@ -214,8 +214,8 @@ func TestSeventhReadsMixedCopy(t *testing.T) {
 
 // The second base of "patched" has got its mismatch in place, in a padded gzip member. That suffices without the marker
 // and the notes.
-func TestSeventhPatchedBase(t *testing.T) {
-	dir := copySeventh(t, "patched")
+func TestRelease_aefdebcb_PatchedBase(t *testing.T) {
+	dir := copyAefdebcb(t, "patched")
 	markers, _ := filepath.Glob(filepath.Join(dir, "mismatch-*"))
 	notes, _ := filepath.Glob(filepath.Join(dir, "backup-*"))
 	for _, name := range append(notes, markers[0]) {
@@ -228,7 +228,7 @@ func TestSeventhPatchedBase(t *testing.T) {
 }
 
 // A compressed dump of three regions, in many gzip members. The same pairs have the same checksum in a later dump.
-func TestSeventhDump(t *testing.T) {
+func TestRelease_aefdebcb_Dump(t *testing.T) {
 	keys := tuple.Of1[int](tuple.New("square"))
 	var pairs []string
 	var printed strings.Builder
@@ -244,16 +244,16 @@ func TestSeventhDump(t *testing.T) {
 		equal(t, "the checksum", report.Checksum, "sha256:90c6576be68ae3b30af0c4ba2cdd4da551bf17de136d8636fa9c82c35ff8306c")
 	})
 	pd := served(t, sim.Config{}, 2)
-	command(t, 0, pd, "--timeout=1m", "load", seventh("squares.jsonl.gz"))
+	command(t, 0, pd, "--timeout=1m", "load", fileAefdebcb("squares.jsonl.gz"))
 	equal(t, "the pairs",
 		string(command(t, 0, pd, "--timeout=1m", "scan", "--key-format=tuple", "--limit=1000")), printed.String())
 }
 
 // The text of each type of element, as eccb49a5 has printed it, is that of tuple.Format, and loads as the same keys.
-func TestSeventhTupleText(t *testing.T) {
+func TestRelease_aefdebcb_TupleText(t *testing.T) {
 	var text strings.Builder
 	withSource(t, sim.Config{}, func(s source) {
-		_, err := dump.Load(s.Context(), s.db, bytes.NewReader(readSixth(t, "tuples.jsonl")), dump.LoadOptions{})
+		_, err := dump.Load(s.Context(), s.db, bytes.NewReader(readEccb49a5(t, "tuples.jsonl")), dump.LoadOptions{})
 		s.NoErr(err)
 		snap, err := s.db.Snapshot(s.Context())
 		s.NoErr(err)
@@ -262,9 +262,9 @@ func TestSeventhTupleText(t *testing.T) {
 			fmt.Fprintf(&text, "%s\t%s\n", tuple.Format(kv.Key), kv.Value)
 		}
 	})
-	equal(t, "the formatted keys", text.String(), string(readSixth(t, "tuples.txt")))
+	equal(t, "the formatted keys", text.String(), string(readEccb49a5(t, "tuples.txt")))
 	pd := served(t, sim.Config{}, 2)
-	command(t, 0, pd, "--timeout=1m", "load", sixth("tuples.txt"),
+	command(t, 0, pd, "--timeout=1m", "load", fileEccb49a5("tuples.txt"),
 		"--key-format=tuple", "--no-header", "--separator=tab", "--dialect=none")
 	equal(t, "the loaded keys", string(command(t, 0, pd, "--timeout=1m", "scan", "--key-format=tuple")), text.String())
 }

@@ -1,6 +1,6 @@
 package stored
 
-// The files of the eighth release, e0a78944, in the folder of that name: transcripts with a split inside a request
+// The files of release e0a78944, in the folder of that name: transcripts with a split inside a request
 // and of thorough searches, and folders and copies whose records of defects have each kind of entry.
 
 import (
@@ -22,26 +22,26 @@ import (
 	"github.com/tikvx/tikvx/app/lease"
 )
 
-func eighth(name string) string { return file(filepath.Join("e0a78944", name)) }
+func fileE0a78944(name string) string { return file(filepath.Join("e0a78944", name)) }
 
-func copyEighth(t *testing.T, name string) string {
+func copyE0a78944(t *testing.T, name string) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "copy")
-	ok(t, os.CopyFS(dir, os.DirFS(eighth(name))))
+	ok(t, os.CopyFS(dir, os.DirFS(fileE0a78944(name))))
 	return dir
 }
 
-// eighthTranscript reads a file, whose text must be what is written again.
-func eighthTranscript(t *testing.T, name string) *simtest.Transcript {
+// transcriptE0a78944 reads a file, whose text must be what is written again.
+func transcriptE0a78944(t *testing.T, name string) *simtest.Transcript {
 	t.Helper()
-	tr, err := simtest.ReadTranscript(eighth(name))
+	tr, err := simtest.ReadTranscript(fileE0a78944(name))
 	ok(t, err)
 	return transcript(t, filepath.Join("e0a78944", name), tr.Seed, tr.Len())
 }
 
 // A transcript with each new setting and site: they keep their names.
-func TestEighthWords(t *testing.T) {
-	text, err := os.ReadFile(eighth("words.log"))
+func TestRelease_e0a78944_Words(t *testing.T) {
+	text, err := os.ReadFile(fileE0a78944("words.log"))
 	ok(t, err)
 	tr, err := simtest.ParseTranscript(string(text))
 	ok(t, err)
@@ -53,7 +53,7 @@ func TestEighthWords(t *testing.T) {
 }
 
 // A raw batch is split, and applied in part.
-func TestEighthSplitRequest(t *testing.T) {
+func TestRelease_e0a78944_SplitRequest(t *testing.T) {
 	cfg := sim.Config{RawKeys: true, Faults: sim.FaultsOf(sim.FaultSplit, sim.FaultCutOff)}
 	test := func(w *simtest.World, db *tikvx.Client) {
 		a, b := []byte("a"), []byte("b")
@@ -67,13 +67,13 @@ func TestEighthSplitRequest(t *testing.T) {
 			w.Errorf("half a batch")
 		}
 	}
-	r := simtest.Replay(t, cfg, eighthTranscript(t, "split.log"), test)
+	r := simtest.Replay(t, cfg, transcriptE0a78944(t, "split.log"), test)
 	equal(t, "a split", r.Counts[sim.FaultSplit] > 0, true)
 	meets(t, "split.log", r, "half a batch", true)
 }
 
 // The transcripts of searches: with a lease's operations as steps, with its expiry, and with a hold after a call.
-func TestEighthSearches(t *testing.T) {
+func TestRelease_e0a78944_Searches(t *testing.T) {
 	leased := func(list string) simtest.Test {
 		return func(w *simtest.World, db *tikvx.Client) {
 			for _, name := range []string{"a", "b"} {
@@ -107,7 +107,7 @@ func TestEighthSearches(t *testing.T) {
 		{"held", sim.Bounds{Thorough: true}, cached},
 	} {
 		name := c.name + ".log"
-		r := simtest.Replay(t, sim.Config{}, eighthTranscript(t, name), c.test)
+		r := simtest.Replay(t, sim.Config{}, transcriptE0a78944(t, name), c.test)
 		meets(t, name, r, "the mistake", c.name == "expired") // the renewals of a lease are the client's requests
 	}
 }
@@ -128,9 +128,9 @@ func matching(t *testing.T, dir, pattern string) []string {
 
 // "returned" has recorded a rollback, which lost the key "b". In "forgotten" that record was damaged, and a job has
 // replaced it. Neither exports the lost time unasked, also after a later job has continued it.
-func TestEighthRollback(t *testing.T) {
+func TestRelease_e0a78944_Rollback(t *testing.T) {
 	for _, name := range []string{"returned", "forgotten"} {
-		dir, store := copyEighth(t, name), copyEighth(t, "bucket/shop")
+		dir, store := copyE0a78944(t, name), copyE0a78944(t, "bucket/shop")
 		equal(t, name, pairsAt(t, os.DirFS(dir), 22), "mismatch")
 		equal(t, name+", accepted",
 			pairsOf(t, os.DirFS(dir), backup.ExportOptions{At: afterNewYear(22), AcceptMismatch: true}), "a=1;")
@@ -151,7 +151,7 @@ func TestEighthRollback(t *testing.T) {
 		equal(t, "the first history", pairsAt(t, copies[0], 22), "a=1;b=lost;")
 		equal(t, "the second history", pairsOf(t, copies[1], backup.ExportOptions{}), "a=1;c=later;d=new;")
 	}
-	dir := copyEighth(t, "returned")
+	dir := copyE0a78944(t, "returned")
 	equal(t, "before the rollback", pairsAt(t, os.DirFS(dir), 5), "a=1;")
 	command(t, 1, "backup", "status", dir)
 	ok(t, os.Remove(matching(t, dir, "defects-*")[0])) // subfolder.json says that there was one
@@ -167,9 +167,9 @@ func segmentAt(t *testing.T, dir string, second int) string {
 }
 
 // The record of "flawed" has a mismatch, a damaged segment of the folder, and a later, short one of the copy.
-func TestEighthDamage(t *testing.T) {
-	dir, objects := copyEighth(t, "flawed"), matching(t, eighth("bucket/flawed"), "*")[0]
-	copied := copiesIn(t, eighth("bucket/flawed"), backup.ReadOptions{}, 1)[0]
+func TestRelease_e0a78944_Damage(t *testing.T) {
+	dir, objects := copyE0a78944(t, "flawed"), matching(t, fileE0a78944("bucket/flawed"), "*")[0]
+	copied := copiesIn(t, fileE0a78944("bucket/flawed"), backup.ReadOptions{}, 1)[0]
 	damaged := func(dir fs.FS) (names string) {
 		s, err := backup.Inspect(t.Context(), dir, backup.InspectOptions{})
 		ok(t, err)
@@ -196,8 +196,8 @@ func TestEighthDamage(t *testing.T) {
 }
 
 // The bucket of "outage" was down for longer than the retention. A later job still counts that gap.
-func TestEighthGap(t *testing.T) {
-	dir, store := copyEighth(t, "outage"), copyEighth(t, "bucket/outage")
+func TestRelease_e0a78944_Gap(t *testing.T) {
+	dir, store := copyE0a78944(t, "outage"), copyE0a78944(t, "bucket/outage")
 	opts := backup.Options{
 		Range: tikvx.PrefixRange([]byte("k")), Every: time.Minute, DumpEvery: 50 * time.Second, Keep: 50 * time.Second,
 		Copy: &backup.CopyOptions{Store: bucket(store), Name: "s3://bucket/outage"},

@@ -1,6 +1,6 @@
 package stored
 
-// The files of the ninth release, 76fe353e, in the folder of that name: the transcripts of two failures of one test.
+// The files of release 76fe353e, in the folder of that name: the transcripts of two failures of one test.
 
 import (
 	"context"
@@ -14,7 +14,8 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 )
 
-// Run replays <test>.log and <test>~<hash>.log. Only these files have seeds from 1000 and from 2000.
+// Run replays <test>.log and <test>~<hash>.log. Only these files have seeds from 1000 and from 2000. The release has
+// named the files after this test, which must therefore keep its name.
 func TestNinthTranscripts(t *testing.T) {
 	stored, err := filepath.Abs(file("76fe353e"))
 	ok(t, err)
