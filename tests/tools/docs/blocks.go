@@ -20,7 +20,7 @@ import (
 var (
 	// sourcePatterns match the Go files that documentation pages may quote.
 	sourcePatterns = []string{
-		"example*_test.go", "adapters/*/example_test.go", "adapters/sim/*/example*_test.go",
+		"example*_test.go", "app/example*_test.go", "adapters/*/example_test.go", "adapters/sim/*/example*_test.go",
 		"examples/*/*.go", "tests/client/*_test.go", "app/query/example*_test.go", "app/lease/example_test.go",
 		"tests/peer/check/unported.go", "clientgo/example_test.go",
 	}

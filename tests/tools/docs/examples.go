@@ -19,7 +19,7 @@ var coveredTypes = []reflect.Type{reflect.TypeFor[*tikvx.Admin](), reflect.TypeF
 // checkExampleCoverage checks that the examples in folder call every method of coveredTypes.
 func checkExampleCoverage(folder string) error {
 	called := map[string]bool{}
-	for _, pattern := range []string{"example*_test.go", "examples/*/*.go"} {
+	for _, pattern := range []string{"example*_test.go", "app/example*_test.go", "examples/*/*.go"} {
 		files, err := filepath.Glob(filepath.Join(folder, pattern))
 		if err != nil {
 			return err

@@ -1,4 +1,4 @@
-package tikvx_test
+package app_test
 
 import (
 	"context"
@@ -11,16 +11,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// setValue commits one key in a transaction of its own.
-func setValue(ctx context.Context, db *tikvx.Client, key, value string) {
-	err := db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error { return tx.Put([]byte(key), []byte(value)) })
-	if err != nil {
-		fmt.Println(err)
-	}
-}
-
 // Advance before each statement gives READ COMMITTED: the second statement sees a commit that followed the first.
-func ExampleTxn_advance() {
+func ExampleTxn_Advance() {
 	ctx, db := context.Background(), openSimulated()
 	defer db.Close(ctx)
 
@@ -34,7 +26,7 @@ func ExampleTxn_advance() {
 				return err
 			}
 			fmt.Println("exists:", found)
-			setValue(ctx, db, "row/1", "new")
+			putValue(ctx, db, "row/1", "new")
 		}
 		return nil
 	}, tikvx.Pessimistic(), tikvx.CacheTxnReads())
@@ -81,10 +73,10 @@ func lockWrites(ctx context.Context, tx *tikvx.Txn, since tikvx.Savepoint, ts ti
 }
 
 // An SQL engine updates a row. Another transaction changes the row during the first attempt.
-func ExampleTxn_sqlStatement() {
+func ExampleTxn_Lock_sqlStatement() {
 	ctx, db := context.Background(), openSimulated()
 	defer db.Close(ctx)
-	setValue(ctx, db, "row/1", "a")
+	putValue(ctx, db, "row/1", "a")
 
 	tx, err := db.Begin(ctx, tikvx.Pessimistic(), app.Assertions(ports.AssertionsFast))
 	if err != nil {
@@ -100,7 +92,7 @@ func ExampleTxn_sqlStatement() {
 		}
 		fmt.Printf("read %s\n", value)
 		if string(value) == "a" {
-			setValue(ctx, db, "row/1", "b")
+			putValue(ctx, db, "row/1", "b")
 		}
 		return errors.Join(tx.Put(row, append(value, '+')), tx.AssertExists(row),
 			tx.Put(index, row), tx.Mark(index, app.Unchanged, 0))
@@ -121,10 +113,10 @@ func ExampleTxn_sqlStatement() {
 }
 
 // A statement reads the stored rows and the earlier writes separately, and does not see its own changes.
-func ExampleSavepoint_before() {
+func ExampleSavepoint_Before() {
 	ctx, db := context.Background(), openSimulated()
 	defer db.Close(ctx)
-	setValue(ctx, db, "row/1", "stored")
+	putValue(ctx, db, "row/1", "stored")
 
 	memory := 0
 	err := db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
@@ -154,7 +146,7 @@ func ExampleSavepoint_before() {
 }
 
 // A transaction commits only while the schema that it has used is valid.
-func ExampleTxn_validUntil() {
+func ExampleValidUntil() {
 	ctx, db := context.Background(), openSimulated()
 	defer db.Close(ctx)
 

@@ -1,4 +1,4 @@
-package tikvx_test
+package app_test
 
 import (
 	"context"
@@ -7,20 +7,8 @@ import (
 	"github.com/tikvx/tikvx"
 )
 
-// putValue writes one key, and returns the commit timestamp.
-func putValue(ctx context.Context, db *tikvx.Client, key, value string) tikvx.Timestamp {
-	var commit tikvx.Commit
-	err := db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error {
-		return tx.Put([]byte(key), []byte(value))
-	}, tikvx.ReportCommit(&commit))
-	if err != nil {
-		fmt.Println(err)
-	}
-	return commit.TS
-}
-
 // A watch yields each change after a timestamp, with the value that it replaces.
-func ExampleClient_watch() {
+func ExampleClient_Watch() {
 	ctx, db := context.Background(), openSimulated()
 	defer db.Close(ctx)
 	position := putValue(ctx, db, "user/1", "ada")
@@ -43,7 +31,7 @@ func ExampleClient_watch() {
 }
 
 // Follow keeps a copy current. It begins with a snapshot, and takes a new one whenever a watch cannot go on.
-func ExampleClient_follow() {
+func ExampleClient_Follow() {
 	ctx, db := context.Background(), openSimulated()
 	defer db.Close(ctx)
 	putValue(ctx, db, "config/limit", "10")
@@ -73,7 +61,7 @@ func ExampleClient_follow() {
 }
 
 // WaitForChange returns as soon as a key has changed after a timestamp.
-func ExampleClient_waitForChange() {
+func ExampleClient_WaitForChange() {
 	ctx, db := context.Background(), openSimulated()
 	defer db.Close(ctx)
 	key := []byte("job/1")
