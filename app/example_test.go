@@ -3,12 +3,18 @@ package app_test
 import (
 	"context"
 	"fmt"
+	"testing"
 	"time"
+
+	"go.uber.org/goleak"
 
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/embed"
 )
+
+// TestMain fails if an example or a test leaves a goroutine running.
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // openSimulated opens a client on a simulated cluster in this process; tikvx.Open is for real clusters. Closing the
 // client stops the cluster, too.
