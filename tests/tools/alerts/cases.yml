@@ -273,6 +273,17 @@ tests:
         exp_samples:
           - {labels: '{alertname="StoreIsUnreachable", store="2"}', value: 1}
 
+  - name: a store crashes again and again, and is down for three minutes each time
+    interval: 15s
+    input_series:
+      - series: tikvx_store_state{job="app", instance="a", store="1"}
+        values: 0x7 2x11 0x7 2x11 0x7 2x11 0
+    promql_expr_test:
+      - expr: group by (alertname, store) (count_over_time(ALERTS{alertstate="firing", alertname!~"Backup.*"}[15m]))
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="StoreIsUnreachable", store="1"}', value: 1}
+
   - name: timestamps are slow
     interval: 15s
     input_series:
@@ -508,11 +519,11 @@ tests:
         eval_time: 40m
         exp_samples: []
 
-  - name: a store restarts for two minutes, PD elects a leader, and the client restarts
+  - name: a store restarts within a minute, PD elects a leader, and the client restarts
     interval: 15s
     input_series:
       - series: tikvx_store_state{job="app", instance="a", store="1"}
-        values: 0x7 1 2x7 0x14 stale _x3 0x24
+        values: 0x7 1 2x2 0x19 stale _x3 0x24
       - series: tikvx_timestamp_age_seconds{job="app", instance="a"}
         values: 2x19 17 32 47 2x8 stale _x3 2x24
       - series: tikvx_request_duration_seconds_count{job="app", instance="a", command="Get"}
