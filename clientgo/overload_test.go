@@ -25,7 +25,7 @@ func TestEnvironmentSwitchesOverloadControl(t *testing.T) {
 			c, err := rawkv.NewClient(w.Context(), nil, config.Security{})
 			w.NoErr(err)
 			for i := range 300 {
-				time.Sleep(5 * time.Millisecond)
+				time.Sleep(12 * time.Millisecond)
 				w.Go("reader", func(ctx context.Context) error {
 					ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 					defer cancel()

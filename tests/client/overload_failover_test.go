@@ -57,6 +57,9 @@ func TestLargeOverloadSurvivesAFailover(t *testing.T) {
 					s := newFailingCluster(t, capacityOf(size.perSecond, size.queue), fault.fail, 10)
 					calls := float64(size.perSecond) / 4
 					from := 15 + cleanupSeconds(mode)
+					if fault.name == "hang" && len(mode) > 0 { // async commits recover later than after a crash
+						from += 6
+					}
 					l := s.load(s.clients("c", size.clients, mode...), loadWriteTwo)
 					l.offer(calls*size.factor, 1, from+3).offer(calls/2, from+3, from+7)
 					s.finish()

@@ -46,17 +46,17 @@ func TestOverloadIsNotAssumedForOtherTrouble(t *testing.T) {
 			})
 			l := s.load(s.clients("c", 1, app.WithLogger(slog.New(slog.NewTextHandler(&log, nil)))), loadGet)
 			var logged string
-			s.w.After(atSecond(3), func() { logged = log.String() })
-			l.offer(500, 0, 3).timeout = c.timeout
+			s.w.After(atSecond(5), func() { logged = log.String() })
+			l.offer(500, 0, 5).timeout = c.timeout
 			s.finish()
 			require.NotContains(t, logged, "overloaded")
 		})
 	}
 }
 
-// finishWithWindow runs the load, and reports whether the client has had a window in the first three seconds.
+// finishWithWindow runs the load, and reports whether the client has had a window in the first five seconds.
 func (s *loadedStore) finishWithWindow(db *app.Client) (seen bool) {
-	for at := 0.5; at < 3; at += 0.25 {
+	for at := 0.5; at < 5; at += 0.25 {
 		s.w.After(atSecond(at), func() {
 			for _, h := range db.Health().Stores {
 				seen = seen || h.Reads.Window+h.Writes.Window > 0
@@ -108,7 +108,7 @@ func TestOverloadIsAssumedOnlyForBriefRequests(t *testing.T) {
 	} {
 		s := newLoadedStore(t, sim.Config{})
 		intercept(s.w, "c0", verb, func(x *sim.Exchange) { x.Delay(s.w.Now().Sub(atSecond(0)) / 2) })
-		l := s.load(s.clients("c", 1), call).offer(100, 0, 2)
+		l := s.load(s.clients("c", 1), call).offer(100, 0, 4)
 		l.timeout = 500 * time.Millisecond
 		require.Equal(t, verb == ports.VerbGet, s.finishWithWindow(l.clients[0]), verb)
 		require.Positive(t, l.goodput(0, 3), verb)
@@ -138,8 +138,8 @@ func TestOverloadIsNotAssumedForALimitOfTheCaller(t *testing.T) {
 			}
 		})
 		clients := s.clients("c", 1)
-		s.load(clients, c.call).offer(500, 0, 1.5).timeout = c.timeout
-		others := s.load(clients, loadGet).offer(100, 0, 1.5)
+		s.load(clients, c.call).offer(500, 0, 3.5).timeout = c.timeout
+		others := s.load(clients, loadGet).offer(100, 0, 3.5)
 		require.False(t, s.finishWithWindow(clients[0]), name)
 		require.Zero(t, others.failures(0), name)
 	}

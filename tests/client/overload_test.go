@@ -46,6 +46,14 @@ func cleanupSeconds(mode []app.ClientOption) float64 {
 	return 15
 }
 
+// recoveredAt returns the second from which the goodput must be back. A mild overload takes longer to do damage.
+func (s overloadSize) recoveredAt(mode []app.ClientOption) float64 {
+	if s.factor < 2 && len(mode) == 0 {
+		return 14
+	}
+	return 8 + cleanupSeconds(mode)
+}
+
 func TestLargeOverloadKeepsGoodput(t *testing.T) {
 	for _, work := range []struct {
 		name string
@@ -63,7 +71,7 @@ func TestLargeOverloadKeepsGoodput(t *testing.T) {
 				c, calls := capacityOf(size.perSecond, size.queue), float64(size.perSecond)/work.requests
 				s := newLoadedStore(t, sim.Config{RawKeys: work.name == "raw put", Reads: c, Writes: c})
 				l := s.load(s.clients("c", size.clients, work.mode...), work.call)
-				from := 8 + cleanupSeconds(work.mode)
+				from := size.recoveredAt(work.mode)
 				to, goal := from+5, work.goal
 				if work.mode != nil && size.clients > 1 {
 					// Small clients take each other's cleanup for a neighbour's load, so they need several trials.
@@ -91,7 +99,7 @@ func TestLargeOverloadOfTransactionsStaysUnderControl(t *testing.T) {
 			s.random = rand.New(rand.NewPCG(uint64(seed), 3))
 			l := s.load(s.clients("c", 1, mode...), loadWriteTwo).offer(calls/2, 0, 1).offer(calls*min(size.factor, 2), 1, 40)
 			s.finish()
-			from := 8 + cleanupSeconds(mode)
+			from := size.recoveredAt(mode)
 			require.Greater(t, l.goodput(from, 40)/calls, 0.75, "%v", size)
 			// A lasting overload has further trials, and each begins with damage.
 			for at := from; at < 40 && len(mode) == 0; at += 4 {

@@ -13,19 +13,19 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// The store times out everything for two seconds, and stays slow afterwards.
+// The store times out everything for four seconds, and stays slow afterwards.
 func TestOverloadWindowGrowsBackAtASlowStore(t *testing.T) {
 	s := newLoadedStore(t, sim.Config{})
 	intercept(s.w, "c0", ports.VerbGet, func(x *sim.Exchange) {
-		if now := s.w.Now(); now > atSecond(3) {
+		if now := s.w.Now(); now > atSecond(5) {
 			x.Delay(200 * time.Millisecond)
 		} else if now > atSecond(1) {
 			x.Delay(time.Minute)
 		}
 	})
-	l := s.load(s.clients("c", 1), loadGet).offer(100, 0, 20)
+	l := s.load(s.clients("c", 1), loadGet).offer(100, 0, 22)
 	s.finish()
-	require.Zero(t, l.failures(14))
+	require.Zero(t, l.failures(16))
 	require.Zero(t, l.clients[0].Health().Stores[0].Reads.Window)
 }
 
@@ -36,7 +36,7 @@ func TestOverloadWindowIsNotFilledByStuckRegions(t *testing.T) {
 			x.Delay(time.Minute)
 		}
 	})
-	l := s.load(s.clients("c", 1), loadGet).offer(300, 0, 6)
+	l := s.load(s.clients("c", 1), loadGet).offer(300, 0, 8)
 	s.finish()
 	for _, r := range l.results {
 		if r.n%loadRegions >= 7 && r.start > atSecond(4) {
@@ -49,9 +49,9 @@ func TestOverloadWindowDoesNotHoldBackPessimisticPrewrites(t *testing.T) {
 	inBothModes(t, func(t *testing.T, mode ...app.ClientOption) {
 		s := newLoadedStore(t, sim.Config{Writes: capacityOf(200, 0)})
 		clients := s.clients("c", 1, mode...)
-		s.load(clients, loadWriteTwo).offer(200, 0, 4)
+		s.load(clients, loadWriteTwo).offer(200, 0, 6)
 		waits := 0
-		l := s.load(clients, loadLockAndWrite).offer(20, 0, 4)
+		l := s.load(clients, loadLockAndWrite).offer(20, 0, 6)
 		require.True(t, s.finishWithWindow(clients[0]))
 		for _, r := range l.results {
 			var e *app.Error

@@ -128,6 +128,21 @@ func (c call) with(f func(n int) int) call {
 	return func(ctx context.Context, db *app.Client, n int) error { return c(ctx, db, f(n)) }
 }
 
+// retrying makes a call until it succeeds, at most tries times. Each try has its own keys and its own timeout.
+func (r *rig) retrying(c call, tries int, timeout time.Duration) call {
+	return func(_ context.Context, db *app.Client, n int) (err error) {
+		for i := range tries {
+			ctx, cancel := embed.Context(r.w, timeout)
+			err = c(ctx, db, n+i*regions*1000)
+			cancel()
+			if err == nil {
+				break
+			}
+		}
+		return err
+	}
+}
+
 func scan(ctx context.Context, db *app.Client, n int) error {
 	snap, err := db.Snapshot(ctx)
 	if err == nil {

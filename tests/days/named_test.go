@@ -16,7 +16,7 @@ import (
 // quickDays run without TIKVX_FULL_SIZE too.
 var quickDays = []string{
 	"disk swings between 0 and 400 ms under fast commits", "batch job of low priority",
-	"disk stalls for 7 s, and then takes as long as a window's target",
+	"disk stalls for 7 s, and then takes as long as a window's target", "slow spells",
 }
 
 func TestLargeNamedDays(t *testing.T) {
@@ -234,6 +234,8 @@ var days = []day{
 		}
 		r.calls("writes", writeTwo, sec).rate(100, 0, 10)
 	}},
+	{"slow spells", 1, slowSpells(1)},
+	{"slow spells, and callers that try three times", 1, slowSpells(3)},
 	{"a slow spell, and then a latency between 20 and 400 ms", 1, afterASlowSpell(func(r *rig) float64 {
 		return 0.02 + 0.38*r.random.Float64()
 	})},
@@ -283,7 +285,8 @@ var days = []day{
 	}},
 	{"overload of transactions", 1, func(r *rig) {
 		r.writes.each = 10 * ms
-		r.calls("writes", writeTwo, sec).rate(50, 0, 1).rate(200, 1, 21).Need = 20 * 100 * 2 / 3
+		r.calls("", writeTwo, sec).rate(50, 0, 1).rate(200, 1, 15)
+		r.calls("writes", writeTwo, sec).rate(200, 15, 35).Need = 20 * 100 * 2 / 3
 	}},
 	{"overload by ten clients", 1, func(r *rig) {
 		r.reads.each = 16 * ms
@@ -295,8 +298,8 @@ var days = []day{
 	}},
 	{"overload after the capacity has fallen to a fiftieth", 1, func(r *rig) {
 		r.slowdown = func(*sim.Exchange) float64 { return 1 + 49*r.ramp(2, 2.001) }
-		r.calls("", get, sec).rate(1000, 0, 3)
-		r.calls("gets", get, sec).rate(300, 3, 23).Need = 20 * 40 * 2 / 3
+		r.calls("", get, sec).rate(1000, 0, 3).rate(300, 3, 6)
+		r.calls("gets", get, sec).rate(300, 6, 26).Need = 20 * 40 * 2 / 3
 	}},
 	{"overload of a slow disk", 1, func(r *rig) {
 		r.reads.each = 16 * ms
@@ -323,14 +326,27 @@ func flowControl(share float64) func(*rig) {
 	}
 }
 
-// afterASlowSpell plans a day whose latency exceeds the deadline until the fifth second, which creates a window. It
+// slowSpells plans a day on which reads take 250 to 600 ms for three seconds in every six, however few they are.
+func slowSpells(tries int) func(*rig) {
+	return func(r *rig) {
+		r.latency = func(*sim.Exchange) time.Duration {
+			if math.Mod(r.now(), 6) < 3 {
+				return 0
+			}
+			return seconds(0.25 + 0.35*r.random.Float64())
+		}
+		r.calls("gets", r.retrying(get, tries, 500*ms), noDeadline).rate(100, 0, 30)
+	}
+}
+
+// afterASlowSpell plans a day whose latency exceeds the deadline until the seventh second, which creates a window. It
 // compares the calls that begin at least eight seconds later.
 func afterASlowSpell(latency func(*rig) float64) func(*rig) {
 	return func(r *rig) {
 		r.latency = func(*sim.Exchange) time.Duration {
-			return seconds(latency(r)) + r.about(seconds(1.2*r.ramp(1, 3)), r.now() < 5)
+			return seconds(latency(r)) + r.about(seconds(1.2*r.ramp(1, 3)), r.now() < 7)
 		}
-		r.calls("", writeTwo, sec).rate(120, 0, 13)
-		r.calls("writes", writeTwo, sec).rate(120, 13, 20)
+		r.calls("", writeTwo, sec).rate(120, 0, 15)
+		r.calls("writes", writeTwo, sec).rate(120, 15, 22)
 	}
 }
