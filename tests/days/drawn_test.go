@@ -11,24 +11,35 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// TestLargeDrawnDays draws DAYS days, from the number FIRST_DAY on. None of them is an overload.
-func TestLargeDrawnDays(t *testing.T) {
-	var clean, failedOn, failedOff int
+// drawDays runs DAYS days, from the number FIRST_DAY on, with the default and without overload control. It passes the
+// tallies of each day to compare, and returns the number of days.
+func drawDays(t *testing.T, draw func(n uint64) day, compare func(name string, on, off tally)) uint64 {
 	first, count := number("FIRST_DAY"), max(number("DAYS"), 2)
 	for n := first; n < first+count; n++ {
 		d := draw(n)
 		on, off := live(t, d)[0], live(t, d, app.WithoutOverloadControl())[0]
 		if off.Failed > 0 {
 			t.Logf("%s: default: %v; off: %v", d.name, on, off)
+		}
+		compare(d.name, on, off)
+	}
+	return count
+}
+
+// None of these days is an overload.
+func TestLargeDrawnDays(t *testing.T) {
+	var clean, failedOn, failedOff int
+	count := drawDays(t, draw, func(name string, on, off tally) {
+		if off.Failed > 0 {
 			failedOn += on.Failed
 			failedOff += off.Failed
-			continue
+			return
 		}
 		clean++
 		if why := worse(on, off); why != "" {
-			t.Errorf("%s: %s", d.name, why)
+			t.Errorf("%s: %s", name, why)
 		}
-	}
+	})
 	t.Logf("no call fails on %d of %d days with control off; on the others %d fail, and %d by default",
 		clean, count, failedOff, failedOn)
 	if failedOn > 0 && failedOn >= 2*failedOff {
@@ -37,18 +48,31 @@ func TestLargeDrawnDays(t *testing.T) {
 }
 
 type workload struct {
-	name         string
-	call         call
-	perSecond    float64
-	writes, fast bool
+	name string
+	call call
+	// cost is the work of one call, in small requests.
+	perSecond, cost float64
+	writes, fast    bool
 }
 
 var workloads = []workload{
-	{name: "gets", call: get, perSecond: 300},
-	{name: "batch gets", call: batchGet(3, 1), perSecond: 120},
-	{name: "two-phase commits", call: writeTwo, perSecond: 120, writes: true},
-	{name: "one-phase commits", call: writeOne, perSecond: 200, writes: true, fast: true},
-	{name: "async commits", call: writeTwo, perSecond: 120, writes: true, fast: true},
+	{name: "gets", call: get, perSecond: 300, cost: 1},
+	{name: "batch gets", call: batchGet(3, 1), perSecond: 120, cost: 4.5},
+	{name: "two-phase commits", call: writeTwo, perSecond: 120, cost: 4, writes: true},
+	{name: "one-phase commits", call: writeOne, perSecond: 200, cost: 1, writes: true, fast: true},
+	{name: "async commits", call: writeTwo, perSecond: 120, cost: 4, writes: true, fast: true},
+}
+
+// open returns clients that commit as the workload requires.
+func (w workload) open(r *rig, clients int) (dbs []*app.Client) {
+	var opts []app.ClientOption
+	if w.fast {
+		opts = append(opts, app.FastCommits())
+	}
+	for range clients {
+		dbs = append(dbs, r.another(opts...))
+	}
+	return dbs
 }
 
 // draw returns day n, on which store 1 takes up to 55% of the callers' deadline.
@@ -61,14 +85,7 @@ func draw(n uint64) day {
 	clients, period := []int{1, 1, 4}[g.IntN(3)], 1+5*g.Float64()
 	name := fmt.Sprintf("day %d: %s of %d clients within %v, %s, %.3f s", n, work.name, clients, deadline, shape, latency)
 	return day{name, 1 + 2*g.IntN(2), func(r *rig) {
-		var opts []app.ClientOption
-		if work.fast {
-			opts = append(opts, app.FastCommits())
-		}
-		var dbs []*app.Client
-		for range clients {
-			dbs = append(dbs, r.another(opts...))
-		}
+		dbs := work.open(r, clients)
 		if shape == "neighbour" {
 			r.addNeighbour(work.writes, latency)
 		} else {
