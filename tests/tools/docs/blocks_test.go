@@ -13,7 +13,7 @@ func TestCodeInPagesComesFromTestedSources(t *testing.T) {
 	packages, err := checkCodeBlocks("../../..")
 	require.NoError(t, err)
 	require.Subset(t, packages, []string{"./adapters/debug", "./adapters/otel", "./examples/counter"})
-	require.NotContains(t, packages, "./tests/peer/check", "it belongs to another module")
+	require.NotContains(t, packages, "./clientgo", "it belongs to another module")
 }
 
 func TestBlockMustAppearInCodeThatRuns(t *testing.T) {
