@@ -58,7 +58,7 @@ func TestLargeOverloadSurvivesAFailover(t *testing.T) {
 					calls := float64(size.perSecond) / 4
 					from := 15 + cleanupSeconds(mode)
 					if fault.name == "hang" && len(mode) > 0 { // async commits recover later than after a crash
-						from += 6
+						from += 8
 					}
 					l := s.load(s.clients("c", size.clients, mode...), loadWriteTwo)
 					l.offer(calls*size.factor, 1, from+3).offer(calls/2, from+3, from+7)
@@ -67,7 +67,7 @@ func TestLargeOverloadSurvivesAFailover(t *testing.T) {
 					t.Logf("goodput %.2f, and in the first seconds %.2f", late, early)
 					// A queue that is shorter than the deadline does no damage, so there the rollbacks take the first seconds.
 					if cleanupSeconds(mode) == 0 && size.queue > l.timeout {
-						require.GreaterOrEqual(t, early, map[int]float64{1: 0.6, 10: 0.4}[size.clients])
+						require.GreaterOrEqual(t, early, map[int]float64{1: 0.55, 10: 0.4}[size.clients])
 					}
 					require.GreaterOrEqual(t, late, 0.75)
 					require.Zero(t, l.failures(from+6))

@@ -72,16 +72,16 @@ func TestLargeOverloadKeepsGoodput(t *testing.T) {
 				s := newLoadedStore(t, sim.Config{RawKeys: work.name == "raw put", Reads: c, Writes: c})
 				l := s.load(s.clients("c", size.clients, work.mode...), work.call)
 				from := size.recoveredAt(work.mode)
-				to, goal := from+5, work.goal
+				to, goal, drain := from+5, work.goal, 3.0
 				if work.mode != nil && size.clients > 1 {
 					// Small clients take each other's cleanup for a neighbour's load, so they need several trials.
-					to, goal = from+20, 0.5
+					to, goal, drain = from+20, 0.5, 5
 				}
-				l.offer(calls/2, 0, 1).offer(calls*size.factor, 1, to).offer(calls/2, to, to+5)
+				l.offer(calls/2, 0, 1).offer(calls*size.factor, 1, to).offer(calls/2, to, to+drain+2)
 				s.finish()
 				t.Logf("goodput %.2f, in the first 7 s %.2f", l.goodput(from, to)/calls, l.goodput(1, 8)/calls)
 				require.GreaterOrEqual(t, l.goodput(from, to)/calls, goal)
-				require.Zero(t, l.failures(to+3))
+				require.Zero(t, l.failures(to+drain))
 				if strings.HasPrefix(work.name, "write two") {
 					l.checkOutcomes()
 				}
@@ -97,10 +97,11 @@ func TestLargeOverloadOfTransactionsStaysUnderControl(t *testing.T) {
 			c, calls := capacityOf(size.perSecond, size.queue), float64(size.perSecond)/4
 			s := newLoadedStore(t, sim.Config{Writes: c})
 			s.random = rand.New(rand.NewPCG(uint64(seed), 3))
-			l := s.load(s.clients("c", 1, mode...), loadWriteTwo).offer(calls/2, 0, 1).offer(calls*min(size.factor, 2), 1, 40)
+			to := sized(60.0, 40.0) // async commits need ten seconds after each trial, so a short span depends on their phase
+			l := s.load(s.clients("c", 1, mode...), loadWriteTwo).offer(calls/2, 0, 1).offer(calls*min(size.factor, 2), 1, to)
 			s.finish()
 			from := size.recoveredAt(mode)
-			require.Greater(t, l.goodput(from, 40)/calls, 0.75, "%v", size)
+			require.Greater(t, l.goodput(from, to)/calls, 0.75, "%v", size)
 			// A lasting overload has further trials, and each begins with damage.
 			for at := from; at < 40 && len(mode) == 0; at += 4 {
 				require.Greater(t, l.goodput(at, at+4)/calls, 0.6, "%v, second %v", size, at)

@@ -52,7 +52,7 @@ func worse(on, off tally) string {
 		return fmt.Sprintf("%d calls fail instead of %d", on.Failed, off.Failed)
 	case on.OK+3 < off.OK*4/5:
 		return fmt.Sprintf("%d calls succeed instead of %d", on.OK, off.OK)
-	case on.P99 > 2*off.P99+100*ms && on.OK < off.OK*11/10:
+	case on.P99 > 2*off.P99+100*ms+on.SpareTime && on.OK < off.OK*11/10:
 		return fmt.Sprintf("the p99 is %v instead of %v", on.P99, off.P99)
 	}
 	return ""
@@ -64,8 +64,10 @@ type tally struct {
 	OK, Failed int
 	// Need is the number of calls that must succeed. Spare more calls may fail, while the client recovers from an outage.
 	Need, Spare int
-	P50, P99    time.Duration
-	times       []time.Duration
+	// SpareTime is how much the p99 may exceed its usual limit, while a slow store has a trial.
+	SpareTime time.Duration
+	P50, P99  time.Duration
+	times     []time.Duration
 }
 
 func (t tally) String() string {

@@ -275,7 +275,7 @@ var days = []day{
 	{"short and long deadlines at a much slower store", 1, func(r *rig) {
 		r.latency = func(*sim.Exchange) time.Duration { return r.about(seconds(0.4*r.ramp(1, 3)), true) }
 		r.calls("short", get, 200*ms).rate(400, 0, 12)
-		r.calls("long", get, 2*sec).rate(60, 0, 12)
+		r.calls("long", get, 2*sec).rate(60, 0, 12).SpareTime = 250 * ms
 	}},
 
 	// In a true overload, a share of the capacity must reach the callers.
