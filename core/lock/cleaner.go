@@ -57,7 +57,8 @@ const (
 	maxQueuedKeys = 16 << 10
 	// cleanupTimeout limits the removal of one transaction's locks. It is short so that a region that rejects writes does
 	// not tie up the workers. A check of secondaries gets this time per region, because a dropped check loses its
-	// progress, whereas a dropped removal does not.
+	// progress, whereas a dropped removal does not. Its requests are sequential, so that none spends this time in a slow
+	// store's queue behind the others.
 	cleanupTimeout = 5 * time.Second
 	// extendedCleanupTimeout applies after cleanupTimeout if the store is making progress. Each attempt scans the region
 	// from its start, so short attempts would resolve fewer and fewer locks.
@@ -236,7 +237,7 @@ func (w *cleanupWorker) start(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	}
 	w.check.Start(env, now, statusQuery{
 		startTS: l.params.startTS, primary: l.keys[0], txnFile: l.params.txnFile, currentTS: l.expiredAt,
-		attributes: l.params.attributes, deadline: l.params.deadline,
+		attributes: l.params.attributes, deadline: l.params.deadline, sequential: true,
 	}, out)
 	w.afterCheck(env, now, out)
 }
@@ -247,7 +248,7 @@ func (w *cleanupWorker) step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		w.stepRemoval(env, ev, out)
 		return
 	}
-	w.check.query.deadline = ev.Now.Add(cleanupTimeout) // applies to the requests that start next
+	w.check.query.deadline = ev.Now.Add(cleanupTimeout) // applies to the next region's request
 	w.check.Step(env, ev, out)
 	w.afterCheck(env, ev.Now, out)
 }
