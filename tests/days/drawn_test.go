@@ -18,7 +18,7 @@ func drawDays(t *testing.T, draw func(n uint64) day, compare func(name string, o
 	for n := first; n < first+count; n++ {
 		d := draw(n)
 		on, off := live(t, d)[0], live(t, d, app.WithoutOverloadControl())[0]
-		if off.Failed > 0 {
+		if on.Failed+off.Failed > 0 {
 			t.Logf("%s: default: %v; off: %v", d.name, on, off)
 		}
 		compare(d.name, on, off)
