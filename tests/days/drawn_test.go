@@ -11,10 +11,10 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// drawDays runs DAYS days, from the number FIRST_DAY on, with the default and without overload control. It passes the
+// drawDays runs DAYS days, from the number first on, with the default and without overload control. It passes the
 // tallies of each day to compare, and returns the number of days.
-func drawDays(t *testing.T, draw func(n uint64) day, compare func(name string, on, off tally)) uint64 {
-	first, count := number("FIRST_DAY"), max(number("DAYS"), 2)
+func drawDays(t *testing.T, first uint64, draw func(n uint64) day, compare func(name string, on, off tally)) uint64 {
+	count := max(number("DAYS"), 2)
 	for n := first; n < first+count; n++ {
 		d := draw(n)
 		on, off := live(t, d)[0], live(t, d, app.WithoutOverloadControl())[0]
@@ -29,7 +29,7 @@ func drawDays(t *testing.T, draw func(n uint64) day, compare func(name string, o
 // None of these days is an overload.
 func TestLargeDrawnDays(t *testing.T) {
 	var clean, failedOn, failedOff int
-	count := drawDays(t, draw, func(name string, on, off tally) {
+	count := drawDays(t, number("FIRST_DAY"), draw, func(name string, on, off tally) {
 		if off.Failed > 0 {
 			failedOn += on.Failed
 			failedOff += off.Failed
