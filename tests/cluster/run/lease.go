@@ -218,7 +218,7 @@ func (l *leaseTest) audit(ctx context.Context) (counts leaseCounts, _ error) {
 		return counts, err
 	}
 	tokens := map[string]bool{}
-	for kv, err := range s.Scan(ctx, tikvx.Prefix([]byte("lease/"))) { // also resolves the locks that are left
+	for kv, err := range s.Scan(ctx, tikvx.Prefix([]byte("lease/"))) {
 		if err != nil {
 			return counts, err
 		}
