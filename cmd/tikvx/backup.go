@@ -28,8 +28,9 @@ var urlPattern = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9+.-]+://`)
 
 func backupCommand(t *target) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "backup", Short: "Back up continuously, and restore to any point in time", Args: cobra.ArbitraryArgs,
-		Long: "Back up a range of transactional keys to a folder, and restore it to any recent point in time.\n" +
+		Use: "backup", Short: "Back up continuously, and restore to a point in time", Args: cobra.ArbitraryArgs,
+		Long: "Back up a range of transactional keys to a folder, and restore it to a recent point in time.\n" +
+			"Outside keyspaces, keys that begin with \"r\" limit a restore to the times of periodic snapshots.\n" +
 			"To save a single snapshot, or to save raw keys, use \"tikvx dump\".",
 		Example: "  tikvx backup run /backups/meta --all\n" +
 			"  tikvx backup restore /backups/meta --at 10m",
