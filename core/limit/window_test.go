@@ -87,3 +87,24 @@ func TestTimeoutsOfOneRegionShrinkAWindowButCreateNone(t *testing.T) {
 		require.Equal(t, want, w.size)
 	}
 }
+
+// The latency stays at two seconds while the requests in flight double.
+func TestFirstTrialReturnsToTheThroughputFromWhenTheDamageBegan(t *testing.T) {
+	var w window
+	start := ports.Instant(3 * time.Second)
+	for now := start; !w.active(); now = now.Add(time.Millisecond) {
+		require.Less(t, now.Sub(start), 2*minDamageTime)
+		w.inFlight = 1000
+		if now.Sub(start) > minDamageTime/2 {
+			w.inFlight = 2000
+		}
+		r := Request{
+			Verb: ports.VerbGet, Region: ports.RegionID(1 + now/ports.Instant(time.Millisecond)%9), Budget: time.Second,
+			sentAt: now.Add(-2 * time.Second), inFlight: w.inFlight,
+		}
+		if w.observe(now, &r, resultExpired) {
+			w.endSample(now, true)
+		}
+	}
+	require.InDelta(t, 500, w.rate, 1)
+}
