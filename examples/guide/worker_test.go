@@ -21,7 +21,9 @@ func TestEndlessWorkerPublishesDespiteKills(t *testing.T) {
 		}
 		worker := func(ctx context.Context, db *tikvx.Client) {
 			for ctx.Err() == nil {
-				_ = relay(ctx, db, publish) // the next round retries
+				round, cancel := context.WithTimeout(ctx, 2*time.Second)
+				_ = relay(round, db, publish) // the next round retries
+				cancel()
 				time.Sleep(5 * time.Second)
 			}
 		}
