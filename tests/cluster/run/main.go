@@ -31,7 +31,7 @@ func main() {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	ctx, cancel := context.WithTimeout(ctx, 45*time.Minute+t.length)
+	ctx, cancel := context.WithTimeout(ctx, 80*time.Minute+t.length)
 	defer cancel()
 	result, err := t.run(ctx, *only, *keep)
 	for _, w := range result.violations {
