@@ -16,7 +16,7 @@ const (
 	FailCancelled
 	// FailDeadline: the deadline passed. History lists the attempts.
 	FailDeadline
-	// FailLost: a request that must not be retried got no response.
+	// FailLost: a request that must not be retried got no response, or a region error that leaves its outcome open.
 	FailLost
 	// FailRejected: the server returned a non-retryable error (see Fault or Text).
 	FailRejected
