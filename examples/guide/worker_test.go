@@ -2,6 +2,7 @@ package guide
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
@@ -33,6 +34,9 @@ func TestEndlessWorkerPublishesDespiteKills(t *testing.T) {
 			ctx, cancel := context.WithTimeout(ctx, 30*time.Second) // virtual time
 			defer cancel()
 			worker(ctx, db) // loops until ctx ends
+			if ctx.Err() == nil {
+				return errors.New("the worker stopped early")
+			}
 			return nil
 		}
 		w.Process("worker", runWorker)
