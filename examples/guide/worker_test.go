@@ -31,7 +31,8 @@ func TestEndlessWorkerPublishesDespiteKills(t *testing.T) {
 		w.NoErr(placeOrder(w.Context(), db, "ada", 1, []byte("pen")))
 
 		runWorker := func(ctx context.Context, db *tikvx.Client) error {
-			ctx, cancel := context.WithTimeout(ctx, 30*time.Second) // virtual time
+			ctx, cancel := context.WithCancel(ctx)
+			time.AfterFunc(30*time.Second, cancel) // virtual time
 			defer cancel()
 			worker(ctx, db) // loops until ctx ends
 			if ctx.Err() == nil {
