@@ -92,8 +92,8 @@ func joinRanges(ranges []app.KeyRange) string {
 	return fmt.Sprintf("%q", joined)
 }
 
-// Keys, ranges and region bounds are close to each other, with and without a keyspace, and regions split between the
-// parts. The parts must have the pairs of a scan, and must cover exactly the ranges.
+// Keys, ranges and region bounds are close to each other, with and without a keyspace. Regions split between the
+// parts, and some requests get no reply. The parts must have the pairs of a scan, and must cover exactly the ranges.
 func TestPartsEqualAScanForAnyBounds(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
@@ -110,6 +110,7 @@ func TestPartsEqualAScanForAnyBounds(t *testing.T) {
 		}
 		keys, bounds := rapid.SliceOfN(oddKey, 1, 30).Draw(t, "keys"), drawBounds(t, codec)
 		queries := []randomQuery{drawQuery(t, codec), drawQuery(t, codec)}
+		lost := rapid.SliceOfN(rapid.IntRange(1, 8), 0, 3).Draw(t, "lost requests")
 		withTable(t, cfg, 0, func(w *planWorld) {
 			w.prefix = len(codec.Prefix())
 			for _, k := range keys {
@@ -120,6 +121,13 @@ func TestPartsEqualAScanForAnyBounds(t *testing.T) {
 				w.Split(bound)
 			}
 			w.sleep(200 * time.Millisecond)
+			sent := 0
+			w.Intercept(ports.VerbCoprocessor, func(x *sim.Exchange) {
+				sent++
+				if slices.Contains(lost, sent) {
+					x.Fail(ports.CauseConnection)
+				}
+			})
 			for _, q := range queries {
 				q.check(w)
 			}
