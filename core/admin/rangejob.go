@@ -31,7 +31,7 @@ type RangeSpec struct {
 	// Regions is the maximum number of regions to process (0 means no limit). Workers is the number of regions processed
 	// concurrently.
 	Regions, Workers int
-	// Patience is the timeout for one region. Only Deadline limits the whole job.
+	// Patience is the timeout for one region; see [route.Spec.GiveUpAfter]. Only Deadline limits the whole job.
 	Patience   time.Duration
 	Deadline   ports.Instant
 	Attributes ports.Attributes
@@ -74,9 +74,8 @@ type Checksum struct{ XOR, Pairs, Bytes uint64 }
 // jobWorker holds one routed call and the storage for its request.
 type jobWorker struct {
 	call route.Call
-	// check runs while call is Ready. deadline limits both.
-	check    sharedCheck
-	deadline ports.Instant
+	// check runs while call is Ready. The deadline of call limits both.
+	check sharedCheck
 
 	// skipped is the region's last possible key if the request leaves it out; see [key.Codec.Fit].
 	skipped     []byte                                 `fp:"shared"`
@@ -189,11 +188,12 @@ func (m *RangeJob) regionLimitReached() bool {
 // start routes a call to the region of worker i's next key.
 func (m *RangeJob) start(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 	w := &m.workers[i]
-	w.deadline = min(m.spec.Deadline, now.Add(m.spec.Patience))
+	call := route.Spec{
+		Verb: m.spec.Verb, By: route.ByKey, Key: m.parts.From(i), Deadline: m.spec.Deadline, Attributes: m.spec.Attributes,
+	}
+	call.GiveUpAfter(now, m.spec.Patience)
 	env.Enter(uint8(1 + i))
-	w.call.Start(env, now, route.Spec{
-		Verb: m.spec.Verb, By: route.ByKey, Key: m.parts.From(i), Deadline: w.deadline, Attributes: m.spec.Attributes,
-	}, out)
+	w.call.Start(env, now, call, out)
 	env.Leave()
 	m.onCallState(env, now, i, out)
 }
@@ -249,7 +249,7 @@ func (m *RangeJob) checkShared(env *sm.Env, now ports.Instant, i int, keys ports
 	w := &m.workers[i]
 	if w.check.state == checkDue {
 		env.Enter(uint8(1 + i))
-		w.check.start(env, now, keys, w.deadline, m.spec.Attributes, out)
+		w.check.start(env, now, keys, w.call.Deadline(), m.spec.Attributes, out)
 		env.Leave()
 	}
 	switch w.check.state {
@@ -388,7 +388,6 @@ func (m *RangeJob) CloneInto(dst *RangeJob) {
 		m.workers[i].call.CloneInto(&workers[i].call)
 		workers[i].skipped = m.workers[i].skipped
 		m.workers[i].check.cloneInto(&workers[i].check)
-		workers[i].deadline = m.workers[i].deadline
 	}
 	*dst = *m
 	dst.parts, dst.workers, dst.latePrepares = parts, workers, slices.Clone(m.latePrepares)
@@ -418,7 +417,6 @@ func (m *RangeJob) Fingerprint(h *sm.Hash) {
 		m.workers[i].call.Fingerprint(h)
 		h.Bytes(m.workers[i].skipped)
 		m.workers[i].check.fingerprint(h)
-		h.Instant(m.workers[i].deadline)
 	}
 	h.Int(m.regions)
 	h.Range(m.outsideRegion)

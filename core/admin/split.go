@@ -20,7 +20,8 @@ type SplitSpec struct {
 	Raw bool
 	// Workers is the number of regions that are split concurrently, or 0 for the default.
 	Workers int
-	// Patience is the timeout of one request, including its retries. Only Deadline limits the whole job.
+	// Patience is the timeout of one request, including its retries; see [route.Spec.GiveUpAfter]. Only Deadline
+	// limits the whole job.
 	Patience time.Duration
 	Deadline ports.Instant
 }
@@ -114,9 +115,8 @@ func (m *Split) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 
 // advance assigns regions to idle workers, and finishes when no work remains.
 func (m *Split) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	rules := fanout.Rules{Call: route.Spec{
-		Verb: ports.VerbSplitRegion, Deadline: min(m.spec.Deadline, now.Add(m.spec.Patience)),
-	}}
+	rules := fanout.Rules{Call: route.Spec{Verb: ports.VerbSplitRegion, Deadline: m.spec.Deadline}}
+	rules.Call.GiveUpAfter(now, m.spec.Patience)
 	for m.busyWorkers() < cmp.Or(m.spec.Workers, splitWorkers) {
 		i := m.fan.Next(env, now, &rules, out)
 		if i < 0 {

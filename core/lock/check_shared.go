@@ -3,7 +3,6 @@ package lock
 import (
 	"slices"
 
-	"github.com/tikvx/tikvx/core/route"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/ts"
 	"github.com/tikvx/tikvx/ports"
@@ -39,9 +38,7 @@ func (c *statusCheck) onSharedPrimary(env *sm.Env, now ports.Instant, out *sm.Ef
 		c.finish(txnStatus{kind: statusOrphaned})
 	default:
 		c.state, c.keyWalk.remaining = checkProbing, [][]byte{q.primary}
-		c.keyWalk.next(env, now, route.Spec{
-			Verb: ports.VerbCheckSecondaryLocks, Deadline: q.deadline, Attributes: q.attributes,
-		}, out)
+		c.keyWalk.next(env, now, q.callSpec(ports.VerbCheckSecondaryLocks, now), out)
 	}
 }
 

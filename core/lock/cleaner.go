@@ -56,9 +56,9 @@ const (
 	// maxQueuedKeys limits the number of keys that wait for a worker.
 	maxQueuedKeys = 16 << 10
 	// cleanupTimeout limits the removal of one transaction's locks. It is short so that a region that rejects writes does
-	// not tie up the workers. A check of secondaries gets this time per region, because a dropped check loses its
-	// progress, whereas a dropped removal does not. Its requests are sequential, so that none spends this time in a slow
-	// store's queue behind the others.
+	// not tie up the workers. A check of secondaries gets this time per region, and more at a slow store, because a
+	// dropped check loses its progress, whereas a dropped removal does not. Its requests are sequential, so that it adds
+	// little to the load of that store.
 	cleanupTimeout = 5 * time.Second
 	// extendedCleanupTimeout applies after cleanupTimeout if the store is making progress. Each attempt scans the region
 	// from its start, so short attempts would resolve fewer and fewer locks.
@@ -137,9 +137,10 @@ func (c *Cleaner) add(env *sm.Env, f *ports.Fact) {
 	if !found || known.expiredAt != 0 { // a known outcome replaces a queued status check
 		c.queuedKeys -= len(known.keys)
 		known = cleanupTask{
-			params:    removalParams{startTS: f.StartTS, commitTS: f.CommitTS, attributes: left.Attributes},
+			params:    removalParams{startTS: f.StartTS, commitTS: f.CommitTS},
 			expiredAt: left.ExpiredAt,
 		}
+		known.params.attributes = left.Attributes
 	}
 	before := len(known.keys)
 	known.params.byRegion = known.params.byRegion || left.ByRegion
@@ -237,7 +238,7 @@ func (w *cleanupWorker) start(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	}
 	w.check.Start(env, now, statusQuery{
 		startTS: l.params.startTS, primary: l.keys[0], txnFile: l.params.txnFile, currentTS: l.expiredAt,
-		attributes: l.params.attributes, deadline: l.params.deadline, sequential: true,
+		callParams: callParams{l.params.attributes, ports.Never, cleanupTimeout}, sequential: true,
 	}, out)
 	w.afterCheck(env, now, out)
 }
@@ -248,7 +249,6 @@ func (w *cleanupWorker) step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		w.stepRemoval(env, ev, out)
 		return
 	}
-	w.check.query.deadline = ev.Now.Add(cleanupTimeout) // applies to the next region's request
 	w.check.Step(env, ev, out)
 	w.afterCheck(env, ev.Now, out)
 }

@@ -31,8 +31,9 @@ type RangeSpec struct {
 	// Workers is the number of regions processed concurrently.
 	Workers int
 	// Patience is the timeout of one step in a region, unless the step makes [Progress]. Only Deadline limits the whole
-	// job.
+	// job. A slow store gets more time, as in [route.Spec.GiveUpAfter], unless Strict is set.
 	Patience   time.Duration
+	Strict     bool
 	Deadline   ports.Instant
 	Attributes ports.Attributes
 }
@@ -177,21 +178,26 @@ func (m *RangeResolver) stepWorker(env *sm.Env, ev *ports.Event, i int, out *sm.
 	m.advanceWorker(env, ev.Now, i, out)
 }
 
-// stepDeadline returns the deadline for a worker's step that starts now.
-func (m *RangeResolver) stepDeadline(now ports.Instant) ports.Instant {
-	return min(m.spec.Deadline, now.Add(m.spec.Patience))
+// stepLimits returns the deadline of a worker's step that starts now, and the timeout of each of its calls.
+func (m *RangeResolver) stepLimits(now ports.Instant) (deadline ports.Instant, callTimeout time.Duration) {
+	if m.spec.Strict {
+		return min(m.spec.Deadline, now.Add(m.spec.Patience)), 0
+	}
+	return m.spec.Deadline, m.spec.Patience
 }
 
 // startScan routes a ScanLock call to the region of worker i's next key.
 func (m *RangeResolver) startScan(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 	w := &m.workers[i]
 	w.stage = rangeScanning
+	deadline, callTimeout := m.stepLimits(now)
+	call := route.Spec{
+		Verb: ports.VerbScanLock, By: route.ByKey, Key: m.parts.From(i), Deadline: deadline, Attributes: m.spec.Attributes,
+	}
+	call.GiveUpAfter(now, callTimeout)
 	env.Enter(uint8(1 + i))
 	env.Enter(hopCall)
-	w.call.Start(env, now, route.Spec{
-		Verb: ports.VerbScanLock, By: route.ByKey, Key: m.parts.From(i), Deadline: m.stepDeadline(now),
-		Attributes: m.spec.Attributes,
-	}, out)
+	w.call.Start(env, now, call, out)
 	env.Leave()
 	env.Leave()
 	m.advanceWorker(env, now, i, out)
@@ -288,7 +294,8 @@ func (w *rangeWorker) acceptPage(locks []ports.Lock) []ports.Lock {
 func (m *RangeResolver) resolve(env *sm.Env, now ports.Instant, i int, locks []ports.Lock, out *sm.Effects) {
 	w := &m.workers[i]
 	w.stage = rangeResolving
-	spec := Spec{Purpose: Write, Attributes: m.spec.Attributes, Deadline: m.stepDeadline(now)}
+	spec := Spec{Purpose: Write, Attributes: m.spec.Attributes}
+	spec.Deadline, spec.CallTimeout = m.stepLimits(now)
 	if m.spec.All {
 		spec.Purpose = Collect
 	}
@@ -406,6 +413,7 @@ func (s *RangeSpec) fingerprint(h *sm.Hash) {
 	h.Int(s.Regions)
 	h.Int(s.Workers)
 	h.Int(int(s.Patience))
+	h.Bool(s.Strict)
 	h.Instant(s.Deadline)
 	h.Attributes(&s.Attributes)
 }

@@ -37,10 +37,9 @@ type removalParams struct {
 	pessimistic bool
 	forUpdateTS ports.Timestamp
 	// byRegion removes all of the transaction's locks in each region, not only the listed keys.
-	byRegion   bool
-	txnFile    bool
-	attributes ports.Attributes
-	deadline   ports.Instant
+	byRegion bool
+	txnFile  bool
+	callParams
 }
 
 type removalState uint8
@@ -84,9 +83,7 @@ func (c *lockRemoval) onRemoving(env *sm.Env, ev *ports.Event, out *sm.Effects) 
 
 // next starts the call for the next region, or finishes if no keys remain.
 func (c *lockRemoval) next(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	if !c.keyWalk.next(env, now, route.Spec{
-		Verb: ports.VerbResolveLock, Deadline: c.params.deadline, Attributes: c.params.attributes,
-	}, out) {
+	if !c.keyWalk.next(env, now, c.params.callSpec(ports.VerbResolveLock, now), out) {
 		c.state = removalFinished
 	}
 }
@@ -185,8 +182,7 @@ func (p *removalParams) fingerprint(h *sm.Hash) {
 	h.TS(p.forUpdateTS)
 	h.Bool(p.byRegion)
 	h.Bool(p.txnFile)
-	h.Attributes(&p.attributes)
-	h.Instant(p.deadline)
+	p.callParams.fingerprint(h)
 }
 
 // String implements [sm.Machine].

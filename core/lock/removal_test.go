@@ -105,7 +105,8 @@ func TestRemovalTransitions(t *testing.T) {
 }
 
 func TestRemovalContract(t *testing.T) {
-	p := removalParams{commitTS: ms(20), forUpdateTS: ms(12), attributes: ports.Attributes{RequestSource: "s"}}
+	p := removalParams{commitTS: ms(20), forUpdateTS: ms(12)}
+	p.attributes.RequestSource = "s"
 	c, r := newRemoval(p, "a", "b", "z")
 	r.Play("start")
 	smtest.Contract(t, &c.lockRemoval)

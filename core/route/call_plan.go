@@ -2,7 +2,6 @@ package route
 
 import (
 	"slices"
-	"time"
 
 	"github.com/tikvx/tikvx/core/backoff"
 	"github.com/tikvx/tikvx/core/sm"
@@ -19,54 +18,6 @@ func (c *Call) runsPlan() bool { return c.spec.Verb == ports.VerbCoprocessor }
 
 // planReplicaFactor extends the short timeout of a read that another replica can serve, if the read is a plan.
 const planReplicaFactor = 5
-
-// planExecution returns the execution limit of a plan whose attempt has the given timeout. The limit is shorter, so
-// that the store reports a heavy plan before the attempt times out.
-func planExecution(timeout time.Duration) time.Duration {
-	return max(timeout-timeout/10, time.Millisecond)
-}
-
-// onlyAttemptTimeout is the timeout of an opaque request that has a single attempt. The deadline is its real limit.
-const onlyAttemptTimeout = 24 * time.Hour
-
-// extendTimeout doubles the timeout of a plan or an opaque request after an attempt that has used most of it. The
-// client cannot divide such a request, so only a longer attempt can serve it. The first timeout stays short, because
-// the store may be stuck.
-func (c *Call) extendTimeout(now ports.Instant) {
-	if c.isIndivisible() && now.Sub(c.sentAt) > c.spec.Timeout/2 {
-		c.spec.Timeout *= 2
-	}
-}
-
-// isIndivisible reports whether the request is a coprocessor plan or an opaque request. The client cannot split these
-// into smaller requests.
-func (c *Call) isIndivisible() bool { return c.runsPlan() || c.spec.Verb.Opaque() }
-
-// isLastChance reports whether the next attempt of an indivisible request is its last: the time left does not suffice
-// for a further attempt with twice the timeout. The last attempt ignores the timeout and gets all the remaining time.
-func (c *Call) isLastChance(left time.Duration) bool {
-	return left/4 < c.spec.Timeout && c.isIndivisible()
-}
-
-// Outlasted checks whether the reply in ev shows that the plan in flight has exceeded its execution limit. If so it
-// returns that limit, and otherwise 0. It also returns 0 if the limit was shortened because another replica can be
-// tried next.
-func (c *Call) Outlasted(ev *ports.Event) time.Duration {
-	limit := c.header.MaxExecution
-	if ev.Kind != ports.EventReply || ev.Reply == nil || c.round.timeout > 0 || ev.Now.Sub(c.sentAt) < limit-limit/10 {
-		return 0
-	}
-	if f := ports.FaultOf(ev.Reply); f == nil || f.Kind != ports.FaultServerIsBusy || !f.Deadline {
-		return 0
-	}
-	return limit
-}
-
-// AllowsMoreThan reports whether the deadline of a Ready call allows its plan an execution limit above limit. It is
-// always true while the call tries replicas with a shortened limit.
-func (c *Call) AllowsMoreThan(limit time.Duration, now ports.Instant) bool {
-	return c.round.timeout > 0 || planExecution(c.Allowance(now)) > limit
-}
 
 // onPlanError handles the region errors that are specific to plans. It returns false for all others.
 func (c *Call) onPlanError(env *sm.Env, now ports.Instant, f *ports.RegionFault, out *sm.Effects) bool {

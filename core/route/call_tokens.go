@@ -55,10 +55,6 @@ func (c *Call) onPaying(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 // Paying reports whether the call waits for tokens of its resource group.
 func (c *Call) Paying() bool { return c.state == callPaying }
 
-// Deadline returns the call's deadline. It is later than the spec's if the call has waited for tokens with
-// [Spec].Patient.
-func (c *Call) Deadline() ports.Instant { return c.spec.Deadline }
-
 // spend reports an attempt's cost to the resource group, together with the prepaid tokens.
 func (c *Call) spend(env *sm.Env, s limit.Spent, out *sm.Effects) {
 	env.Units += s.Used.Units()

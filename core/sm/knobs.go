@@ -9,8 +9,8 @@ import (
 // Knobs are a client's timeouts and limits. They are fixed when the client is opened. Tests and simulations randomize
 // them.
 type Knobs struct {
-	// RequestTimeout bounds one attempt of a request. ScanTimeout does so for long commands, such as batch gets and scans
-	// (client-go: 30 s and 60 s).
+	// RequestTimeout bounds the first attempt of a request. ScanTimeout does so for long commands, such as batch gets and
+	// scans (client-go: 30 s and 60 s). An attempt that uses up its timeout doubles the next one's.
 	RequestTimeout, ScanTimeout time.Duration
 	// PDTimeout bounds one request to PD.
 	PDTimeout time.Duration
@@ -78,7 +78,7 @@ type Preload struct {
 // LongPage returns the maximum number of pairs that one scan request asks for.
 func (k *Knobs) LongPage() int { return 4 * k.ScanPage }
 
-// AttemptTimeout returns how long one attempt of a command may take.
+// AttemptTimeout returns how long the first attempt of a command may take.
 func (k *Knobs) AttemptTimeout(verb ports.Verb) time.Duration {
 	if verb.Long() {
 		return k.ScanTimeout

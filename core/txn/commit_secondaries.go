@@ -36,8 +36,9 @@ type finisherData struct {
 	commitTS, forUpdateTS ports.Timestamp
 	// primaryIndex is the index of the primary, with which a rollback starts.
 	primaryIndex int
-	// timeout limits one attempt.
-	timeout time.Duration
+	// timeout is how long the machine continues without a response. Slow attempts postpone the deadline up to maxDeadline.
+	timeout     time.Duration
+	maxDeadline ports.Instant
 	// failure is the first failure, even if the other batches continue after it.
 	failure sm.FailureRef
 }
@@ -62,13 +63,15 @@ type finisherRequest struct {
 	unlock   ports.PessimisticRollbackRequest `fp:"-"`
 }
 
-// A keyFinisher has its own timeouts, because no caller waits for it (client-go: 41 s and 20 s).
+// A keyFinisher has its own timeouts, because no caller waits for it. They count from the last response.
 const (
 	commitTimeout   = 41 * time.Second
 	rollbackTimeout = 20 * time.Second
+	// slowStoreGrace is the most that slow attempts add. It is shorter than for a job, because Close waits for it.
+	slowStoreGrace = 2 * time.Minute
 )
 
-// attemptsPerTimeout is the number of attempts that fit into a keyFinisher's timeout if none gets a response. Only a
+// attemptsPerTimeout divides a keyFinisher's timeout into that of a batch's first attempt, which is short. Only a
 // timeout reveals a message that is lost on a healthy connection, and all of the requests are idempotent.
 const attemptsPerTimeout = 4
 
@@ -109,13 +112,20 @@ func (s *keyFinisher) release(
 	s.advance(env, now, out)
 }
 
-func (s *keyFinisher) start(now ports.Instant, t *commonParams, verb ports.Verb, budget time.Duration, keys [][]byte) {
+func (s *keyFinisher) start(now ports.Instant, t *commonParams, verb ports.Verb, timeout time.Duration, keys [][]byte) {
 	s.reset()
 	s.common = *t
-	s.common.deadline, s.common.callerDeadline = now.Add(budget), 0
-	s.verb, s.keyCount, s.timeout = verb, len(keys), budget/attemptsPerTimeout
+	s.common.callerDeadline = 0
+	s.verb, s.keyCount, s.timeout = verb, len(keys), timeout
+	s.renewDeadline(now)
 	s.fan.Start(keys, hopWorkers)
 	s.fan.SetPace(t.concurrency)
+}
+
+// renewDeadline gives the full timeout to the batches that start from now on.
+func (s *keyFinisher) renewDeadline(now ports.Instant) {
+	s.common.deadline = now.Add(s.timeout)
+	s.maxDeadline = s.common.deadline.Add(slowStoreGrace)
 }
 
 // Done reports whether the machine has finished, with or without a failure.
@@ -142,7 +152,8 @@ func (s *keyFinisher) onWorking(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 func (s *keyFinisher) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	for !s.fan.Distributed() {
 		rules := s.common.fanoutRules(env, s.verb)
-		rules.Call.Timeout, rules.Call.Background, rules.Lead = s.timeout, true, s.primaryIndex
+		rules.Call.Timeout, rules.Call.MaxDeadline = s.timeout/attemptsPerTimeout, s.maxDeadline
+		rules.Call.Background, rules.Lead = true, s.primaryIndex
 		if rules.Leads = fanout.NoLead; s.state == finisherLeading {
 			rules.Leads = fanout.Alone
 		}
@@ -170,9 +181,11 @@ func (s *keyFinisher) onCallState(env *sm.Env, now ports.Instant, i int, out *sm
 	case route.Finished:
 		switch w.Call.ResultKind() {
 		case route.Replied:
+			s.renewDeadline(now)
 			s.fan.Release(i)
 			s.onReply(&w.Batch, w.Call.Reply())
 		case route.Regroup:
+			s.common.deadline = max(s.common.deadline, w.Call.Deadline())
 			s.fan.Regroup(i)
 		case route.Failed:
 			s.fan.Release(i)
@@ -243,6 +256,7 @@ func (s *keyFinisher) Fingerprint(h *sm.Hash) {
 	h.TS(s.forUpdateTS)
 	h.Int(s.primaryIndex)
 	h.Int(int(s.timeout))
+	h.Instant(s.maxDeadline)
 	s.fan.Fingerprint(h)
 	s.failure.Fingerprint(h)
 }

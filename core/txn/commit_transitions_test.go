@@ -256,5 +256,5 @@ func finish(t *testing.T, p *commitRunner, f *commitFork, ev ports.Event, report
 	if inDoubt && want == 1 {
 		require.Equal(t, Unknown, f.c.Outcome().Kind, "after event %d in %s", ev.Kind, p.c)
 	}
-	require.LessOrEqual(t, f.now, began.Add(90*time.Second), "an end in sight")
+	require.LessOrEqual(t, f.now, began.Add(90*time.Second+slowStoreGrace), "an end in sight")
 }

@@ -18,6 +18,10 @@ import (
 //
 // Only the primary needs heartbeats, since its lock decides for all keys. A failed heartbeat is retried, because the
 // next heartbeat may still be in time (tikv: src/storage/txn/commands/txn_heart_beat.rs).
+//
+// A heartbeat waits a quarter of the TTL for its response. If it uses up that time, the next one doubles both the TTL
+// and the wait. A slow store checks the lock in the order of its queue, so a late heartbeat still saves the lock if it
+// was sent in time.
 type heartbeat struct {
 	heartbeatData
 	call route.Call
@@ -33,6 +37,8 @@ type heartbeatData struct {
 	due   ports.Instant
 	// ttl is the TTL that the lock or the last heartbeat has granted. nextTTL is the TTL that the next heartbeat requests.
 	ttl, nextTTL time.Duration
+	// slow is set from a heartbeat that has used up its timeout until the next response.
+	slow bool
 	// sentAt is when the last heartbeat was sent. Its TTL counts from then.
 	sentAt ports.Instant
 	// lockMissing is set if the store has reported that the primary has no lock of the transaction.
@@ -74,7 +80,7 @@ func (b *heartbeat) reset() {
 // begin schedules the first heartbeat of a lock that was written at the given instant.
 func (b *heartbeat) begin(env *sm.Env, now ports.Instant, t *commonParams, written ports.Instant, out *sm.Effects) {
 	b.common = *t
-	b.lockMissing = false
+	b.lockMissing, b.slow = false, false
 	b.ttl = t.lockTTL(env)
 	b.nextTTL = b.ttl
 	b.schedule(env, max(now, written.Add(b.ttl/2)), out)
@@ -107,10 +113,15 @@ func (b *heartbeat) onResting(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		return
 	}
 	b.state, b.timer = heartbeatBeating, 0
+	timeout := b.ttl / 4
+	if b.slow {
+		timeout = b.nextTTL / 2
+	}
 	env.Enter(hopCall)
 	b.call.Start(env, ev.Now, route.Spec{
-		Verb: ports.VerbTxnHeartBeat, By: route.ByKey, Key: b.common.primary,
-		Deadline: min(b.common.deadline, ev.Now.Add(b.ttl/4)), Attributes: b.common.attributes,
+		Verb: ports.VerbTxnHeartBeat, By: route.ByKey, Key: b.common.primary, Attributes: b.common.attributes,
+		Deadline: min(b.common.deadline, ev.Now.Add(timeout)), Timeout: timeout,
+		Once: b.slow, // at a slow store, each repetition would hold the primary's latch again
 	}, out)
 	env.Leave()
 	b.onCallState(env, ev.Now, out)
@@ -156,9 +167,13 @@ func (b *heartbeat) onCallState(env *sm.Env, now ports.Instant, out *sm.Effects)
 			if b.ttl = b.nextTTL; b.pushesMinCommitTS {
 				b.minCommitTS, b.aliveUntil = b.sentMinCommitTS, b.sentAt.Add(b.ttl)
 			}
-			b.nextTTL = max(b.ttl, min(2*b.ttl, env.Knobs.HeartbeatTTL))
+			b.nextTTL, b.slow = max(b.ttl, min(2*b.ttl, env.Knobs.HeartbeatTTL)), false
 			b.schedule(env, max(now, b.sentAt.Add(b.ttl/2)), out)
 		case route.Regroup, route.Failed:
+			if b.call.Slow() {
+				b.slow = true
+				b.nextTTL = max(b.nextTTL, min(2*b.nextTTL, 2*b.common.age(env, now), env.Knobs.HeartbeatTTL))
+			}
 			b.scheduleRetry(env, now, out)
 		}
 	}
@@ -183,7 +198,8 @@ func (b *heartbeat) scheduleRetry(env *sm.Env, now ports.Instant, out *sm.Effect
 // may shorten it. The next heartbeat is never postponed, because it also advances min_commit_ts.
 func (b *heartbeat) onLockRewritten(env *sm.Env, now, written ports.Instant, out *sm.Effects) {
 	b.ttl = b.common.lockTTL(env)
-	b.nextTTL, b.aliveUntil, b.sentAt = b.ttl, 0, min(b.sentAt, written)
+	b.nextTTL, b.slow = b.ttl, false
+	b.aliveUntil, b.sentAt = 0, min(b.sentAt, written)
 	if due := max(now, written.Add(b.ttl/2)); b.state == heartbeatResting && due < b.due {
 		b.schedule(env, due, out)
 	}
@@ -212,6 +228,7 @@ func (b *heartbeat) Fingerprint(h *sm.Hash) {
 	h.Instant(b.due)
 	h.Uint(uint64(b.ttl))
 	h.Uint(uint64(b.nextTTL))
+	h.Bool(b.slow)
 	h.Instant(b.sentAt)
 	h.Bool(b.lockMissing)
 	h.Bool(b.pushesMinCommitTS)

@@ -87,7 +87,8 @@ func (s *rangeFinisher) rollback(env *sm.Env, now ports.Instant, t commonParams,
 	env.Enter(1)
 	s.workers[0].call.Start(env, now, route.Spec{
 		Verb: ports.VerbBatchRollback, By: route.ByKey, Key: t.primary, Deadline: now.Add(rollbackTimeout),
-		Timeout: rollbackTimeout / attemptsPerTimeout, Attributes: t.attributes,
+		MaxDeadline: now.Add(rollbackTimeout + slowStoreGrace), Timeout: rollbackTimeout / attemptsPerTimeout,
+		Attributes: t.attributes,
 	}, out)
 	env.Leave()
 	s.onCallState(env, now, 0, out)
@@ -155,7 +156,7 @@ func (s *rangeFinisher) startCall(env *sm.Env, now ports.Instant, i int, out *sm
 	env.Enter(uint8(1 + i))
 	s.workers[i].call.Start(env, now, route.Spec{
 		Verb: ports.VerbResolveLock, By: route.ByKey, Key: s.parts.From(i), Deadline: now.Add(regionTimeout),
-		Attributes: s.common.attributes,
+		MaxDeadline: now.Add(regionTimeout + slowStoreGrace), Attributes: s.common.attributes,
 	}, out)
 	env.Leave()
 	s.onCallState(env, now, i, out)

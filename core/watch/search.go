@@ -114,10 +114,12 @@ func (s *search) scanPage(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		return
 	}
 	s.state = searchScanning
+	spec := route.Spec{
+		Verb: ports.VerbScanLock, By: route.ByKey, Key: s.from, Deadline: ports.Never, Attributes: s.attributes,
+	}
+	spec.GiveUpAfter(now, stepTimeout)
 	env.Enter(hopScanLock)
-	s.call.Start(env, now, route.Spec{
-		Verb: ports.VerbScanLock, By: route.ByKey, Key: s.from, Deadline: now.Add(stepTimeout), Attributes: s.attributes,
-	}, out)
+	s.call.Start(env, now, spec, out)
 	env.Leave()
 	s.onCallState(env, now, out)
 }
@@ -170,7 +172,7 @@ func (s *search) onPage(env *sm.Env, now ports.Instant, locks []ports.Lock, out 
 		return
 	}
 	s.state = searchResolving
-	spec := lock.Spec{Purpose: lock.Write, Attributes: s.attributes, Deadline: now.Add(stepTimeout)}
+	spec := lock.Spec{Purpose: lock.Write, Attributes: s.attributes, Deadline: ports.Never, CallTimeout: stepTimeout}
 	env.Enter(hopResolver)
 	s.resolver.Start(env, now, spec, prewrites, out)
 	env.Leave()

@@ -140,7 +140,7 @@ const (
 	// emptyBatchGap is the minimum time before a batch without changes. It is below Tick, so that a resolved timestamp
 	// that arrives a little early is not held back.
 	emptyBatchGap = Tick * 3 / 4
-	// stepTimeout is the timeout of a child machine. A child that times out is started again.
+	// stepTimeout is the timeout of a child machine, which a slow store extends. A child that times out is started again.
 	stepTimeout = 10 * time.Second
 	// noLimit is the value of a ceiling or a checkpoint that does not hold the watch back.
 	noLimit = ports.MaxTimestamp
