@@ -14,7 +14,7 @@ import (
 // concurrent use, but its views are.
 //
 // Only final statuses are reported (ports.FactTxn), so an entry never changes. A report that contradicts an entry is
-// counted and dropped.
+// counted and dropped. The cache also lets one check at a time recover an async commit; see cache_claims.go.
 type Cache struct {
 	// buckets holds the entries by a hash of start_ts. Buckets are copied on write, so views can share them with the
 	// cache.
@@ -22,6 +22,7 @@ type Cache struct {
 	// order is a ring buffer of start timestamps in insertion order. order[oldest] is evicted next.
 	order  []ports.Timestamp
 	oldest int
+	claims claimList
 
 	contradictions int
 	changed        bool
@@ -34,12 +35,38 @@ type cacheEntry struct {
 // bucketCount is chosen so that an update copies about 1.5 KiB of slice headers and half a KiB of entries.
 const bucketCount = 64
 
-// Step processes one event. Only EventLearn changes the cache.
+// Step processes one event.
 func (c *Cache) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	env.Visit("lock.Cache", "serving", ev.Kind)
-	if ev.Kind == ports.EventLearn && ev.Fact != nil && ev.Fact.Kind == ports.FactTxn {
-		c.add(ev.Fact.StartTS, ev.Fact.CommitTS, env.Knobs.TxnStatusEntries)
+	switch {
+	case ev.Kind == ports.EventLearn && ev.Fact != nil:
+		c.onFact(env, ev.Fact, out)
+	case ev.Kind == ports.EventAsk && ev.Ask != nil:
+		c.onAsk(ev.Now, ev.Ask, out)
+	case ev.Kind == ports.EventSweep:
+		c.claims.sweep(ev.Now)
 	}
+}
+
+func (c *Cache) onFact(env *sm.Env, f *ports.Fact, out *sm.Effects) {
+	if r, ok := f.Value.(*claimRelease); ok {
+		c.claims.release(r.startTS)
+	} else if f.Kind == ports.FactTxn {
+		c.add(f.StartTS, f.CommitTS, env.Knobs.TxnStatusEntries)
+		c.claims.finish(f.StartTS, out)
+	}
+}
+
+func (c *Cache) onAsk(now ports.Instant, ask *ports.Ask, out *sm.Effects) {
+	r, ok := ask.Value.(*claimRequest)
+	if !ok {
+		return
+	}
+	if _, cached := find(c.buckets[bucketOf(r.startTS)], r.startTS); cached {
+		out.Tell(ask.Waiter, ports.Cause{})
+		return
+	}
+	c.claims.request(now, r.startTS, ask, out)
 }
 
 // Len returns the number of cached statuses.
@@ -100,11 +127,15 @@ func (c *Cache) Changed() bool { return c.changed }
 
 // Learns implements [sm.Table].
 func (c *Cache) Learns(_ *sm.Env, _ ports.Instant, fact *ports.Fact) bool {
-	return fact.Kind == ports.FactTxn
+	_, isRelease := fact.Value.(*claimRelease)
+	return fact.Kind == ports.FactTxn || isRelease
 }
 
 // Answers implements [sm.Table].
-func (c *Cache) Answers(*ports.Ask) bool { return false }
+func (c *Cache) Answers(ask *ports.Ask) bool {
+	_, isClaim := ask.Value.(*claimRequest)
+	return isClaim
+}
 
 // Publish implements [sm.Table].
 func (c *Cache) Publish(v *sm.Views) bool {
@@ -126,7 +157,7 @@ func (c *Cache) Done() bool { return false }
 func (c *Cache) CloneInto(dst *Cache) {
 	order := append(dst.order[:0], c.order...)
 	*dst = *c
-	dst.order = order
+	dst.order, dst.claims = order, c.claims.clone()
 }
 
 // Fingerprint implements [sm.Machine].
@@ -140,6 +171,7 @@ func (c *Cache) Fingerprint(h *sm.Hash) {
 	}
 	h.Timestamps(c.order)
 	h.Int(c.oldest)
+	c.claims.fingerprint(h)
 	h.Int(c.contradictions)
 	h.Bool(c.changed)
 }

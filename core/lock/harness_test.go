@@ -120,6 +120,13 @@ func newResolverRunner(purpose Purpose) *resolverRunner {
 			}
 			return ports.Event{Kind: ports.EventStart}
 		},
+		// "cached" puts the start_ts and the commit_ts of a transaction into the status cache.
+		"cached": func(args []string) ports.Event {
+			var cache Cache
+			cache.add(coretest.TS(args[0]), coretest.TS(args[1]), 1)
+			p.Env.Txns = cache.View()
+			return ports.Event{Kind: ports.EventTimer}
+		},
 		// "reading" sets the caller's read timestamp for the following rounds.
 		"reading": func(args []string) ports.Event {
 			c.spec.CallerTS = coretest.TS(args[0])

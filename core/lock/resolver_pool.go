@@ -27,6 +27,8 @@ type workerPool struct {
 	limiter fanout.Pace
 	// finished holds the outcomes that the latest round has found, if it has [Spec].Unlisted.
 	finished []finishedTxn
+	// leftOver holds the transactions whose status was cached when a read first met their locks.
+	leftOver txnSet
 }
 
 // finishedTxn is the outcome of a transaction. commitTS is 0 if it was rolled back.
@@ -165,7 +167,7 @@ func (w *workerPool) cloneInto(dst *workerPool) {
 	dst.spec, dst.result, dst.stall = w.spec, w.result, w.stall
 	dst.fetch, dst.busy, dst.limiter = w.fetch, w.busy, w.limiter
 	dst.checks, dst.removals = slices.Clone(w.checks), slices.Clone(w.removals)
-	dst.finished = slices.Clone(w.finished)
+	dst.finished, dst.leftOver = slices.Clone(w.finished), w.leftOver.clone()
 	dst.workers = make([]worker, len(w.workers))
 	for i := range w.workers {
 		from, to := &w.workers[i], &dst.workers[i]
@@ -185,6 +187,7 @@ func (w *workerPool) fingerprint(h *sm.Hash) {
 	h.Bool(w.result.NoPrimary)
 	w.fetch.Fingerprint(h)
 	w.stall.fingerprint(h)
+	w.leftOver.fingerprint(h)
 	hashJobs(h, w.checks)
 	hashJobs(h, w.removals)
 	w.busy.Fingerprint(h)

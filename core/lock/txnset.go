@@ -50,6 +50,14 @@ func (p *txnSet) has(startTS ports.Timestamp) bool {
 	return member
 }
 
+// without returns the transactions that are not in other. The caller must not modify the list.
+func (p *txnSet) without(other *txnSet) []ports.Timestamp {
+	if len(other.list) == 0 {
+		return slices.Clip(p.list)
+	}
+	return slices.DeleteFunc(slices.Clone(p.list), other.has)
+}
+
 func (p *txnSet) clone() txnSet { return txnSet{list: slices.Clone(p.list)} }
 
 func (p *txnSet) fingerprint(h *sm.Hash) { h.Timestamps(p.list) }

@@ -2,6 +2,7 @@ package txn
 
 import (
 	"bytes"
+	"math"
 	"slices"
 	"time"
 
@@ -232,8 +233,8 @@ func (a *Acquire) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.K
 		return
 	}
 	a.escalation.last = nil
-	if len(locks) == 1 && locks[0].StartTS == a.finishedTxn && locks[0].Pessimistic() {
-		locks = presumedLocks(&locks[0], w.Batch.Keys)
+	if len(locks) == 1 && locks[0].StartTS == a.finishedTxn {
+		locks = presumedLocks(locks[0], w.Batch.Keys, locks[0].StartTS == w.Data.batch.blocker)
 	}
 	if b := &w.Data.batch; b.blockedSince == 0 || b.blocker != locks[0].StartTS {
 		b.blocker, b.blockedSince = locks[0].StartTS, now
@@ -246,14 +247,22 @@ func (a *Acquire) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.K
 	a.onResolving(env, now, i, out)
 }
 
-// presumedLocks returns met and a copy of it for each of the batch's keys from met's key on. The store reports one lock
-// at a time, and a finished transaction has probably left locks on the following keys, too.
-func presumedLocks(met *ports.Lock, keys [][]byte) []ports.Lock {
+// presumedLocks returns the locks to remove for met, whose transaction has finished. The store reports one lock at a
+// time, and that transaction has probably left locks on the following keys of the batch, too. Pessimistic locks are
+// removed by key. Prewrites cannot be, because the commit of a key without a lock fails. If the batch meets them again,
+// they are removed from the whole region.
+func presumedLocks(met ports.Lock, keys [][]byte, again bool) []ports.Lock {
+	if !met.Pessimistic() {
+		if again {
+			met.TxnSize = math.MaxUint64
+		}
+		return []ports.Lock{met}
+	}
 	from, _ := slices.BinarySearchFunc(keys, met.Key, bytes.Compare)
 	locks := make([]ports.Lock, 0, len(keys)-from+1)
-	locks = append(locks, *met)
+	locks = append(locks, met)
 	for _, k := range keys[from:] {
-		l := *met
+		l := met
 		l.Key = k
 		locks = append(locks, l)
 	}

@@ -31,6 +31,8 @@ type client struct {
 	items   []item
 	// bypass lists the transactions whose locks the program's reads have bypassed. It is nil after the last read.
 	bypass *lock.Bypass
+	// statuses is nil until the client has used its status cache.
+	statuses *statusCache
 	// layout is the content of the client's region cache.
 	layout *layout
 	// polls and beats count the lock checks and heartbeats made so far, up to Config.Polls and Config.Beats.
@@ -111,6 +113,8 @@ const (
 	heartbeatTimer
 	// ambiguousBackoff precedes the retry of a prewrite that may have been applied despite its error.
 	ambiguousBackoff
+	// claimTimer ends the wait for another check of the same secondaries, whose claim has then expired.
+	claimTimer
 )
 
 func timerKindOf(name string) timerKind {
@@ -190,7 +194,7 @@ func (c *client) abandon(waits func(*item) bool) {
 func (x *Explorer) internClient(c *client, stepped bool) *client {
 	if c.phase != running {
 		c.abandon(func(*item) bool { return false })
-		c.base, c.env, c.layout, c.bypass = *sm.NewHash(), sm.Env{}, nil, nil
+		c.base, c.env, c.layout, c.bypass, c.statuses = *sm.NewHash(), sm.Env{}, nil, nil, nil
 	} else if stepped {
 		c.hashMachines()
 		c.abandon(c.awaits)
@@ -205,6 +209,7 @@ func (x *Explorer) internClient(c *client, stepped bool) *client {
 	h.Int(c.part)
 	h.TS(c.start)
 	c.bypass.Fingerprint(&h)
+	c.statuses.fingerprint(&h)
 	h.Uint(uint64(c.polls))
 	h.Uint(uint64(c.beats))
 	for _, flag := range []bool{c.late, c.canceled, c.mayBeUnknown, c.answered, c.relocked, c.retriedAmbiguous} {

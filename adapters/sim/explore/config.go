@@ -96,6 +96,8 @@ type Config struct {
 	oneCommits bool
 	// probes makes each lock call ask without waiting first, like a client that has just removed an expired lock.
 	probes bool
+	// claims gives each client a transaction status cache, at which its batches claim the recovery of an async commit.
+	claims bool
 	// noReduction disables all state-space reductions. noMemo disables memoization.
 	noReduction, noMemo bool
 	// store replaces the execution of requests, so that tests can inject store bugs. Nil selects the simulator's engine.

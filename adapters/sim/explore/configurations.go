@@ -12,8 +12,8 @@ type scenario struct {
 	bounds []string
 	// stored are the keys that exist initially.
 	stored []string
-	// probes is that of [Config].
-	probes bool
+	// probes and claims are those of [Config].
+	probes, claims bool
 }
 
 // suite selects the short or the long search. The long suite includes the short one.
@@ -214,7 +214,7 @@ func (c *scenario) pairwise() []Config {
 func (c *scenario) config(polls uint8, budget ...Fault) Config {
 	config := Config{
 		Clients: c.clients, Bounds: []string{"b"}, Peers: 1, Polls: polls, Limit: stateLimit, Stored: c.stored,
-		probes: c.probes,
+		probes: c.probes, claims: c.claims,
 	}
 	for _, f := range budget {
 		config.Budget[f]++

@@ -232,12 +232,24 @@ func secondariesScenarios() []ruleScenario {
 	return []ruleScenario{c.with(Crash, Expire)}
 }
 
+// claimScenarios have two batches that meet the expired locks of one async commit, and compete for its recovery.
+func claimScenarios() []ruleScenario {
+	list := []ruleScenario{
+		inTwoRegions("claims of a commit", "", writer("ab"), program("rival", Write.on("ab"))).with(Crash),
+		inTwoRegions("claims of a lock call", "", writer("ab"), program("locker", Lock.on("ab"))).with(Crash),
+	}
+	for i := range list {
+		list[i].claims, list[i].large = true, true
+	}
+	return list
+}
+
 // ruleConfigs returns the configurations of these scenarios that a suite adds.
 func ruleConfigs(f suite) []Config {
 	var list []Config
 	all := slices.Concat(readScenarios(), failureScenarios(), sharedScenarios(), rerunScenarios(),
 		blindWriteScenarios(), pipelinedScenarios(), advanceScenarios(), unchangedScenarios(), boundScenarios(),
-		probeScenarios(), secondariesScenarios())
+		probeScenarios(), secondariesScenarios(), claimScenarios())
 	for _, c := range all {
 		if f == short {
 			list = append(list, c.config(0))

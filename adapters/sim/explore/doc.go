@@ -32,11 +32,12 @@
 // expires.
 //
 // The caches that a client's operations share are not modelled. A client sees the regions as of its last lookup, and a
-// lookup returns immediately. Stores are always reachable, there is no transaction status cache, no request is rejected
+// lookup returns immediately. Stores are always reachable, no request is rejected
 // before it is sent, and the oracle responds to every request. There is no deadlock detector: a deadlock ends when its
 // locks expire. Without [Program].Kept, locks get no heartbeats between operations. The client never checks whether its
 // heartbeat has found the transaction rolled back. Backoffs have no duration, so jitter has no effect, and each step
-// starts with the same random generator. Seeded simulations (tests/simrun) cover all of these.
+// starts with the same random generator. Seeded simulations (tests/simrun) cover all of these. Only the configurations
+// named "claims" have a transaction status cache, whose claims may expire at any step.
 //
 // # What is checked
 //

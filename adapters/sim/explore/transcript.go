@@ -147,6 +147,9 @@ func (x *Explorer) describeOwn(s *state, st step) string {
 		if it.timer == heartbeatTimer {
 			return client + " keeps its lock alive"
 		}
+		if it.timer == claimTimer {
+			return client + " finds a claim expired"
+		}
 		return client + " has paused"
 	case stepCrash:
 		return client + " crashes"

@@ -110,6 +110,8 @@ type transition struct {
 	// stepped is set once the client's machines have been cloned for this step, and ownsSession is set once the client's
 	// session has been cloned.
 	stepped, ownsSession bool
+	// claimTok is the token of the latest claim, which its timer shares.
+	claimTok ports.Tok
 }
 
 // queuedEvent is an event for the state machine of a job or of the current call.
@@ -150,16 +152,7 @@ func (t *transition) applyEdge(kind edgeKind, i int, arg uint64) {
 		it := c.removeItem(i)
 		t.deliver(it, ports.Event{Kind: ports.EventReply, Reply: it.reply.body})
 	case edgeFire:
-		it := c.removeItem(i)
-		switch {
-		case it.timer == pollBackoff && c.polls < t.x.config.Polls:
-			c.polls++
-		case it.timer == heartbeatTimer:
-			c.beats++
-		case it.timer == ambiguousBackoff:
-			c.late, c.retriedAmbiguous = c.late || c.retriedAmbiguous, true
-		}
-		t.deliver(it, ports.Event{Kind: ports.EventTimer})
+		t.fire(c.removeItem(i))
 	case edgeLose:
 		it := c.removeItem(i)
 		if it.kind == requestItem {
@@ -197,6 +190,22 @@ func (t *transition) applyEdge(kind edgeKind, i int, arg uint64) {
 	case edgeStopBeat:
 		t.post(ports.Event{Kind: ports.EventCancel})
 	}
+}
+
+// fire ends the wait for a timer.
+func (t *transition) fire(it item) {
+	c := t.c
+	switch {
+	case it.timer == pollBackoff && c.polls < t.x.config.Polls:
+		c.polls++
+	case it.timer == heartbeatTimer:
+		c.beats++
+	case it.timer == ambiguousBackoff:
+		c.late, c.retriedAmbiguous = c.late || c.retriedAmbiguous, true
+	case it.timer == claimTimer:
+		t.stepStatusCache(ports.Event{Kind: ports.EventTimer})
+	}
+	t.deliver(it, ports.Event{Kind: ports.EventTimer})
 }
 
 // env returns the environment for a new state machine.
@@ -252,6 +261,9 @@ func (t *transition) step(job int, ev *ports.Event) {
 		t.x.config.event(ev)
 	}
 	c.env.Regions, c.env.Rand = c.layout, sm.NewRand(0)
+	if c.statuses != nil {
+		c.env.Txns = c.statuses.view
+	}
 	t.out.Reset()
 	m := c.machineOf(job)
 	m.Step(&c.env, ev, &t.out)
@@ -324,10 +336,15 @@ func (t *transition) perform(job int, e *sm.Effect) {
 	case sm.EffectArm:
 		if e.Pause != "release" { // this timer only unblocks the caller of a Release, and the Release continues
 			it.kind, it.timer = timerItem, timerKindOf(e.Pause)
+			if e.Tok == t.claimTok {
+				it.timer = claimTimer
+			}
 			c.items = append(c.items, it)
 		}
 	case sm.EffectAsk:
-		t.deliver(it, t.lookUp(e.Ask))
+		if !t.claim(job, *e.Ask) {
+			t.deliver(it, t.lookUp(e.Ask))
+		}
 	case sm.EffectLearn:
 		t.learn(e.Fact)
 	case sm.EffectAnswer, sm.EffectForget:
@@ -354,6 +371,9 @@ func (t *transition) lookUp(ask *ports.Ask) ports.Event {
 }
 
 func (t *transition) learn(f *ports.Fact) {
+	if f.Kind == ports.FactTxn || f.Kind == ports.FactValue {
+		t.stepStatusCache(ports.Event{Kind: ports.EventLearn, Fact: f})
+	}
 	switch f.Kind {
 	case ports.FactEpoch, ports.FactLeader:
 		// A store's report is always correct, so the region cache adopts the current regions.

@@ -1,0 +1,124 @@
+package lock
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// The recovery of an async commit whose client has crashed takes one request for each of its regions, and many calls
+// and batches can meet its locks at once. A [statusCheck] therefore claims the transaction at the [Cache] before it
+// checks the secondaries. The client's other checks wait for the outcome, and repeat their claim meanwhile:
+//
+//	none ──claim──▶ held ──released, or expired──▶ free ──claim──▶ held
+//	  ▲              │                              │
+//	  └──────────────┴──the outcome is cached───────┘
+//
+// A claim only saves requests. Any number of checks may run at once, as they do in different clients.
+
+// claimRequest is the value of a lookup that claims a transaction. The cache responds when the sender has the claim or
+// the outcome is cached, unless the lookup's deadline has passed by then.
+type claimRequest struct{ startTS ports.Timestamp }
+
+// claimRelease is the value of the fact that a check which had the claim has ended.
+type claimRelease struct{ startTS ports.Timestamp }
+
+const (
+	// claimTTL limits the wait for a check that does not end, for example because one of its requests is lost. A claim
+	// that expires doubles the next one's TTL, up to maxClaimTTL, because more checks would only add load to slow stores.
+	claimTTL    = time.Second
+	maxClaimTTL = 16 * time.Second
+)
+
+// claim is the state of one transaction's recovery.
+type claim struct {
+	startTS ports.Timestamp
+	// The latest claim has lasted ttl at expiry, unless it is released.
+	ttl      time.Duration
+	expiry   ports.Instant
+	released bool
+	// waiters are the lookups that wait for the outcome, oldest first.
+	waiters []claimWaiter
+}
+
+type claimWaiter struct {
+	ports.Waiter
+	deadline ports.Instant
+}
+
+// claimList holds the claims in the order of their start_ts.
+type claimList []claim
+
+func (l claimList) find(startTS ports.Timestamp) (int, bool) {
+	return slices.BinarySearchFunc(l, startTS, func(c claim, s ports.Timestamp) int { return cmp.Compare(c.startTS, s) })
+}
+
+// request grants the claim of a transaction whose outcome is not cached, or lets the lookup wait.
+func (l *claimList) request(now ports.Instant, startTS ports.Timestamp, ask *ports.Ask, out *sm.Effects) {
+	i, found := l.find(startTS)
+	if !found {
+		*l = slices.Insert(*l, i, claim{startTS: startTS, ttl: claimTTL, released: true})
+	}
+	c := &(*l)[i]
+	for len(c.waiters) > 0 && c.waiters[0].deadline <= now {
+		c.waiters = c.waiters[1:]
+	}
+	switch {
+	case c.released:
+	case now < c.expiry:
+		c.waiters = append(c.waiters, claimWaiter{ask.Waiter, ask.Deadline})
+		return
+	default:
+		c.ttl = min(2*c.ttl, maxClaimTTL)
+	}
+	c.expiry, c.released = now.Add(c.ttl), false
+	out.Tell(ask.Waiter, ports.Cause{})
+}
+
+// release frees a transaction's claim for the next request.
+func (l claimList) release(startTS ports.Timestamp) {
+	if i, found := l.find(startTS); found {
+		l[i].released = true
+	}
+}
+
+// finish removes the claim of a transaction whose outcome is cached, and notifies its waiters.
+func (l *claimList) finish(startTS ports.Timestamp, out *sm.Effects) {
+	if i, found := l.find(startTS); found {
+		for _, w := range (*l)[i].waiters {
+			out.Tell(w.Waiter, ports.Cause{})
+		}
+		*l = slices.Delete(*l, i, i+1)
+	}
+}
+
+// sweep removes the claims that no check has requested since they expired.
+func (l *claimList) sweep(now ports.Instant) {
+	*l = slices.DeleteFunc(*l, func(c claim) bool { return now.Sub(c.expiry) > maxClaimTTL })
+}
+
+func (l claimList) clone() claimList {
+	l = slices.Clone(l)
+	for i := range l {
+		l[i].waiters = slices.Clone(l[i].waiters)
+	}
+	return l
+}
+
+func (l claimList) fingerprint(h *sm.Hash) {
+	h.Int(len(l))
+	for _, c := range l {
+		h.TS(c.startTS)
+		h.Uint(uint64(c.ttl))
+		h.Instant(c.expiry)
+		h.Bool(c.released)
+		h.Int(len(c.waiters))
+		for _, w := range c.waiters {
+			h.Waiter(w.Waiter)
+			h.Instant(w.deadline)
+		}
+	}
+}
