@@ -281,6 +281,7 @@ func awaitedOf(f *sm.Failure) Awaited {
 		return Awaited{}
 	}
 	w := Awaited{PD: f.Wait.PD, Holder: f.Wait.Holder, Store: f.Wait.Store, Overloaded: f.Wait.Overloaded}
+	w.pushes = f.Wait.Pushes
 	if w.PD == sm.WaitAdmission {
 		w.PD, w.Admission = "", true
 	}

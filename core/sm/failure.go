@@ -126,6 +126,8 @@ type Wait struct {
 	// Store is the store at which the operation waited for a slot, or 0. Overloaded means that the store had a window.
 	Store      ports.StoreID
 	Overloaded bool
+	// Pushes counts the commit timestamps that the primary has rejected because readers had pushed its min_commit_ts.
+	Pushes int
 }
 
 // Fingerprint implements part of [Machine].
@@ -135,6 +137,7 @@ func (w *Wait) Fingerprint(x *Hash) {
 	x.TS(w.Seen)
 	x.Uint(uint64(w.Store))
 	x.Bool(w.Overloaded)
+	x.Int(w.Pushes)
 }
 
 // Failure describes why an operation failed. The zero Failure is no failure.

@@ -69,6 +69,8 @@ type commitData struct {
 	minCommitTS ports.Timestamp
 	lagTimer    uint32
 	lagBackoff  backoff.Backoff
+	// pushes counts the CommitTSExpired errors. It only explains a failure.
+	pushes int `fp:"-"`
 
 	// fast is [Params].Fast. causal is set if the prewrites need no current timestamp. commitAfter is
 	// [Params].CommitAfter.

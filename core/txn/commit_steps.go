@@ -349,6 +349,7 @@ func (c *Commit) renewCommitTS(env *sm.Env, now ports.Instant, out *sm.Effects) 
 		return
 	}
 	c.minCommitTS = max(c.minCommitTS, c.primary.expiredErr.MinCommitTS)
+	c.pushes++
 	c.fetchCommitTS(env, now, out)
 }
 
@@ -410,6 +411,9 @@ func (c *Commit) afterFinisher() {
 func (c *Commit) answer(o Outcome, out *sm.Effects) {
 	if !c.answered {
 		c.outcome = o
+		if c.pushes > 1 { // one push is usual
+			c.outcome.Failure.Wait.Pushes = c.pushes
+		}
 		c.publishOutcome(out)
 	}
 }
