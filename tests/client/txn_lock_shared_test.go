@@ -740,3 +740,34 @@ func TestStoreThatGoesBackGetsNoSharedLock(t *testing.T) {
 		})
 	}
 }
+
+// The leader crashes while a retried request waits for its version from PD, and another call notices that.
+func TestSharedLockAvoidsAStoreThatFailedDuringTheVersionCheck(t *testing.T) {
+	t.Parallel()
+	c := newClusterWith(t, sim.Config{TiKV85: true})
+	c.put("a=1", "k=1")
+	leader, asked := c.leader(0), 0
+	c.must(func(ctx context.Context) error {
+		tx, err := beginAndLock(ctx, c.db, "a")
+		if err != nil {
+			return err
+		}
+		defer tx.Rollback(ctx)
+		c.w.Intercept(ports.VerbPessimisticLock, func(x *sim.Exchange) {
+			if x.To.Store != leader {
+				return
+			}
+			if asked++; asked == 1 {
+				x.AnswerRegionError(ports.RegionFault{Kind: ports.FaultStaleCommand})
+				c.w.DelayPD("client", 500*time.Millisecond)
+				c.start(func(ctx context.Context) {
+					c.w.Current().Sleep(100 * time.Millisecond)
+					c.w.Crash(leader)
+					_, _ = c.db.SnapshotAt(tx.StartTS()).Get(ctx, b("k"))
+				})
+			}
+		})
+		return errorOf(tx.Lock(ctx, keyList("k"), app.Shared()))
+	})
+	require.Equal(t, 1, asked)
+}
