@@ -32,3 +32,9 @@ func (r *simulation) checkClockEstimate(db *app.Client, limit time.Duration) {
 		r.failf("a client's estimate of the current time is off by %v", off)
 	}
 }
+
+// timestampLead returns how far PD's timestamps are ahead of its clock. They stand still for that long, and no lock
+// expires meanwhile.
+func (r *simulation) timestampLead() time.Duration {
+	return max(0, r.world.Allocated().Time().Sub(time.UnixMilli(epoch))-time.Duration(r.world.Now()))
+}

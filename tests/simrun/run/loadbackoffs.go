@@ -6,6 +6,7 @@ import (
 
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/core/backoff"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -44,11 +45,15 @@ type loadRetries struct {
 	// longestBackoff is the longest single backoff of a pipelined transaction that the manual allows. A backoff that
 	// exceeds the manual's limit does not count at all.
 	longestBackoff time.Duration
+	// metLock is set once the step has backed off for the lock of another transaction.
+	metLock bool
 }
 
 // record notes a wait that has ended at now.
 func (r *loadRetries) record(p app.Pause, now ports.Instant) {
 	switch p.Reason {
+	case backoff.TxnLock.String(), backoff.TxnLockFast.String(), backoff.TxnNotFound.String():
+		r.metLock = true
 	case "flush":
 		r.pipelined = true
 	case "txnRetry":

@@ -290,10 +290,14 @@ func (r *simulation) work(db *app.Client, name string, end ports.Instant) {
 // locks.
 func (r *simulation) step(t *load.Task, limit time.Duration) {
 	began, retries := r.world.Now(), r.backoffs.beginStep()
+	standstill := r.timestampLead()
 	t.Patient = limit > 0
 	err := r.workload.Step(t)
 	took := r.world.Now().Sub(began)
 	r.checkClockEstimate(t.DB, drift)
+	if retries.metLock && limit > 0 {
+		limit += standstill
+	}
 	switch {
 	case limit == 0 || errors.Is(err, app.ErrTxnAborted) && (r.profile.faults != 0 || r.knobs.LockTTL < shortLockTTL):
 	case err != nil:
