@@ -15,7 +15,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// healthPoll is the interval at which a watch of PD's health looks for a change.
+// healthPoll is the interval at which a watch of PD's health, or the probe of a hung store, looks for a change.
 const healthPoll = 100 * time.Millisecond
 
 // pdHealth implements gRPC's health service for PD. Like etcd, it knows only the empty service name.
@@ -81,11 +81,10 @@ func (s *storeServer) serveHealth(stream grpc.ServerStream, method string) error
 	return stream.SendMsg(&resp)
 }
 
-// awaitAlive returns nil if the store responds to a simulated probe. For a hung store it blocks until ctx is done.
+// awaitAlive returns nil if the store responds to a simulated probe. It blocks while the store hangs.
 func (s *storeServer) awaitAlive(ctx context.Context) error {
-	c := s.cluster
 	ev := make(eventChan, 1)
-	c.caller.Probe(c.endpoint(s.id), c.deadline(ctx), ports.Tok{}, ev)
+	(&storeProbe{ctx: ctx, client: s.cluster.caller, to: s.cluster.endpoint(s.id), sink: ev}).submit()
 	got, err := ev.wait(ctx)
 	switch {
 	case err != nil || got.Cause.Kind == ports.CauseNone:
@@ -94,6 +93,33 @@ func (s *storeServer) awaitAlive(ctx context.Context) error {
 		return errUnreachable
 	}
 	return hangUntilDone(ctx)
+}
+
+// storeProbe repeats a simulated probe while the store hangs, until ctx is done. A process that resumes responds to the
+// pings and health checks that have waited in its sockets.
+type storeProbe struct {
+	ctx     context.Context
+	client  *sim.WallClient
+	to, via ports.Endpoint
+	tok     ports.Tok
+	sink    ports.Sink
+}
+
+func (p *storeProbe) submit() {
+	if deadline := p.client.Now().Add(healthPoll); p.via.Store != 0 {
+		p.client.ProbeVia(p.to, p.via, deadline, p.tok, p)
+	} else {
+		p.client.Probe(p.to, deadline, p.tok, p)
+	}
+}
+
+// Post implements [ports.Sink].
+func (p *storeProbe) Post(ev ports.Event) {
+	if ev.Cause.Kind == ports.CauseTimeout && p.ctx.Err() == nil {
+		p.submit()
+		return
+	}
+	p.sink.Post(ev)
 }
 
 // healthySlowScore is the slow score of a store whose disk is not slow (TiKV: components/health_controller).
