@@ -78,6 +78,7 @@ func TestLocksLeftBehindAreLogged(t *testing.T) {
 		c.setBehaviorForAll(hung)
 		_, err := tx.Commit(t.Context())
 		require.Equal(t, Aborted, OutcomeOf(err))
+		time.Sleep(3 * time.Minute) // the rollback gives up
 	}, WithLogger(slog.New(slog.NewTextHandler(&text, nil))), WithDefaultTimeout(time.Second))
 	require.Equal(t, 1, bytes.Count(text.Bytes(), []byte("\n")), text.String())
 	require.Contains(t, text.String(), `level=WARN msg="locks left behind" why="tikvx: clean up: unavailable: deadline`)

@@ -197,7 +197,7 @@ func TestHooksSeeBackgroundWork(t *testing.T) {
 		_, err := tx.Commit(t.Context())
 		require.Equal(t, Aborted, OutcomeOf(err))
 		synctest.Wait()
-		time.Sleep(time.Minute)
+		time.Sleep(3 * time.Minute)
 		c.setBehaviorForAll(served)
 	}, WithHooks(seen), WithDefaultTimeout(time.Second))
 	require.Contains(t, seen.lines, "/commit work finish commit items=0 failed=true")

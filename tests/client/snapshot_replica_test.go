@@ -313,7 +313,7 @@ func TestWriteAtALeaderWithoutQuorumIsUnavailable(t *testing.T) {
 					c.Isolate(1)
 					c.Isolate(2)
 				})
-				time.Sleep(460 * time.Millisecond)
+				time.Sleep(455 * time.Millisecond)
 				ctx, cancel := context.WithTimeout(w.Context(), 2*time.Second)
 				defer cancel()
 				err := c.write(ctx, db)

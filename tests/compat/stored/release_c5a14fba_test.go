@@ -22,8 +22,8 @@ import (
 
 func fileC5a14fba(name string) string { return file(filepath.Join("c5a14fba", name)) }
 
-// In the folder "whole", the first key with "r" is written at second 25. Earlier moments are exact. That segment and the
-// later ones can be restored only at their ends.
+// In the folder "whole", the first key with "r" is written at second 25. Earlier moments are exact. That segment and
+// the later ones can be restored only at their ends.
 var (
 	whole        = backup.Options{Every: 10 * time.Second}
 	wholeMoments = map[int]string{4: "a=1;z=1;", 6: "a=2;z=1;", 16: "a=2;s=3;", 26: "a=2;s=3;", 38: "a=4;r=4;s=3;"}
@@ -38,7 +38,8 @@ func isExact(t *testing.T, dir string, second int) bool {
 
 func TestRelease_c5a14fba_Backup(t *testing.T) {
 	dir := fileC5a14fba("whole")
-	equal(t, "the folder", described(t, dir), `cluster 7000000000000000001, "" to "", 1 bases, 6 segments, damaged []: 1-44`)
+	equal(t, "the folder", described(t, dir),
+		`cluster 7000000000000000001, "" to "", 1 bases, 6 segments, damaged []: 1-44`)
 	hasMoments(t, dir, wholeMoments)
 	equal(t, "exact", fmt.Sprint(isExact(t, dir, 6), isExact(t, dir, 16), isExact(t, dir, 26)), "true true false")
 	others := backup.ExportOptions{At: afterNewYear(26), Range: tikvx.KeyRange{End: []byte("r")}}
