@@ -252,13 +252,13 @@ func (a *Acquire) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.K
 // removed by key. Prewrites cannot be, because the commit of a key without a lock fails. If the batch meets them again,
 // they are removed from the whole region.
 func presumedLocks(met ports.Lock, keys [][]byte, again bool) []ports.Lock {
+	from, _ := slices.BinarySearchFunc(keys, met.Key, bytes.Compare)
 	if !met.Pessimistic() {
-		if again {
+		if again && from < len(keys)-1 {
 			met.TxnSize = math.MaxUint64
 		}
 		return []ports.Lock{met}
 	}
-	from, _ := slices.BinarySearchFunc(keys, met.Key, bytes.Compare)
 	locks := make([]ports.Lock, 0, len(keys)-from+1)
 	locks = append(locks, met)
 	for _, k := range keys[from:] {
