@@ -45,7 +45,7 @@ func (p *flusher) nameTimeout(e *Error) *Error {
 // deadline. The default timeout does not apply to range jobs.
 func (c *Client) nameStepTimeout(ctx context.Context, e *Error, deadline ports.Instant, timeout time.Duration) *Error {
 	if e.Text == deadlinePassed && !c.outOfTime(ctx, deadline) {
-		e.Text += " (no progress in a region for " + timeout.String() + "; check the cluster, and repeat the call)"
+		e.Text += " (no progress in a region for " + timeout.String() + " or more; check the cluster, and repeat the call)"
 	}
 	return e
 }

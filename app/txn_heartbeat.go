@@ -88,9 +88,9 @@ func (h *heartbeat) stop() {
 	h.machine.End()
 }
 
-// startHeartbeat starts the heartbeats for primary, and registers the transaction with its client. The primary was
-// locked at lockedAt or later.
-func (t *Txn) startHeartbeat(ctx context.Context, primary []byte, forUpdateTS ports.Timestamp, lockedAt ports.Instant) {
+// startHeartbeat starts the heartbeats for the primary lock that p describes, and registers the transaction with its
+// client. It fills in the fields of p that describe the transaction.
+func (t *Txn) startHeartbeat(ctx context.Context, p txn.KeepAliveParams) {
 	c, l := t.snapshot.client, &t.locks
 	h := &heartbeat{locks: l, gcHold: t.gcHold, holdAt: ports.Never}
 	if !t.holdsGC {
@@ -99,10 +99,9 @@ func (t *Txn) startHeartbeat(ctx context.Context, primary []byte, forUpdateTS po
 	o := poolsOf(c).heartbeats.Op()
 	o.Machine.shared = h
 	o.Machine.unfinished.init(t)
-	o.Machine.Init(txn.KeepAliveParams{
-		StartTS: t.startTS, Began: t.began, Locked: lockedAt, Primary: primary, ForUpdateTS: forUpdateTS,
-		Attributes: t.snapshot.options.attributes, NoPush: t.isSerializable(),
-	})
+	p.StartTS, p.Began = t.startTS, t.began
+	p.Attributes, p.NoPush = t.snapshot.options.attributes, t.isSerializable()
+	o.Machine.Init(p)
 	if o.Run(context.WithoutCancel(ctx)) == nil {
 		h.machine = o.Keep()
 	} else {

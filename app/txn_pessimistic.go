@@ -131,6 +131,8 @@ type lockCall struct {
 	features ports.Features
 	// lockedAt is a lower bound of the instant at which the primary was locked.
 	lockedAt ports.Instant
+	// slowTTL is the [txn.Acquire.SlowTTL] of the latest request for locks.
+	slowTTL time.Duration
 	// err is the error of the first action that failed.
 	err error
 	// outcome and mode receive the result of a commit. contendedAt is the start of the last commit attempt if that attempt
@@ -188,7 +190,9 @@ func (c *lockCall) perform(a *pessimistic.Action) (r pessimistic.Result, err err
 	case pessimistic.AwaitCleanup:
 		r.Cleanup, err = t.awaitCleanup(c.ctx, c.op, a.Cleanup, c.deadline)
 	case pessimistic.StartHeartbeat:
-		t.startHeartbeat(c.ctx, a.Keys[0], a.TS, c.lockedAt)
+		t.startHeartbeat(c.ctx, txn.KeepAliveParams{
+			Primary: a.Keys[0], ForUpdateTS: a.TS, Locked: c.lockedAt, SlowTTL: c.slowTTL,
+		})
 		t.snapshot.holdsLocks = true
 	case pessimistic.StopHeartbeat:
 		t.stopHeartbeat()
@@ -229,6 +233,7 @@ func (c *lockCall) acquire(p *txn.AcquireParams) (pessimistic.Result, error) {
 	o.Machine.waiter, o.Machine.cleanup = waiter, nil
 	runErr := o.Run(c.ctx)
 	r, failure, retried := pessimistic.AcquireResult(&o.Machine.Acquire), *o.Machine.Failure(), o.Machine.Retried()
+	c.slowTTL = o.Machine.SlowTTL()
 	if o.Machine.RemovedExpired() {
 		client.probeLocksUntil.Store(int64(client.driver.Now().Add(txn.ProbePeriod)))
 	}

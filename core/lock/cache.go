@@ -49,9 +49,12 @@ func (c *Cache) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 }
 
 func (c *Cache) onFact(env *sm.Env, f *ports.Fact, out *sm.Effects) {
-	if r, ok := f.Value.(*claimRelease); ok {
+	switch r, isRelease := f.Value.(*claimRelease); {
+	case isRelease && r.final:
+		c.claims.finish(r.startTS, out)
+	case isRelease:
 		c.claims.release(r.startTS)
-	} else if f.Kind == ports.FactTxn {
+	case f.Kind == ports.FactTxn:
 		c.add(f.StartTS, f.CommitTS, env.Knobs.TxnStatusEntries)
 		c.claims.finish(f.StartTS, out)
 	}
@@ -66,7 +69,7 @@ func (c *Cache) onAsk(now ports.Instant, ask *ports.Ask, out *sm.Effects) {
 		out.Tell(ask.Waiter, ports.Cause{})
 		return
 	}
-	c.claims.request(now, r.startTS, ask, out)
+	c.claims.request(now, r, ask, out)
 }
 
 // Len returns the number of cached statuses.

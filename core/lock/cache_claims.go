@@ -15,22 +15,30 @@ import (
 //
 //	none ──claim──▶ held ──released, or expired──▶ free ──claim──▶ held
 //	  ▲              │                              │
-//	  └──────────────┴──the outcome is cached───────┘
+//	  └──────────────┴──the recovery has ended──────┘
 //
 // A claim only saves requests. Any number of checks may run at once, as they do in different clients.
 
 // claimRequest is the value of a lookup that claims a transaction. The cache responds when the sender has the claim or
-// the outcome is cached, unless the lookup's deadline has passed by then.
-type claimRequest struct{ startTS ports.Timestamp }
+// the recovery has ended, unless the lookup's deadline has passed by then.
+type claimRequest struct {
+	startTS ports.Timestamp
+	// callerDeadline is the time at which the check would have to stop.
+	callerDeadline ports.Instant
+}
 
 // claimRelease is the value of the fact that a check which had the claim has ended.
-type claimRelease struct{ startTS ports.Timestamp }
+type claimRelease struct {
+	startTS ports.Timestamp
+	// final means that no check needs to take over, and ends the wait of all.
+	final bool
+}
 
 const (
 	// claimTTL limits the wait for a check that does not end, for example because one of its requests is lost. A claim
 	// that expires doubles the next one's TTL, up to maxClaimTTL, because more checks would only add load to slow stores.
 	claimTTL    = time.Second
-	maxClaimTTL = 16 * time.Second
+	maxClaimTTL = 4 * time.Second
 )
 
 // claim is the state of one transaction's recovery.
@@ -46,7 +54,8 @@ type claim struct {
 
 type claimWaiter struct {
 	ports.Waiter
-	deadline ports.Instant
+	// deadline is that of the lookup.
+	deadline, callerDeadline ports.Instant
 }
 
 // claimList holds the claims in the order of their start_ts.
@@ -56,22 +65,23 @@ func (l claimList) find(startTS ports.Timestamp) (int, bool) {
 	return slices.BinarySearchFunc(l, startTS, func(c claim, s ports.Timestamp) int { return cmp.Compare(c.startTS, s) })
 }
 
-// request grants the claim of a transaction whose outcome is not cached, or lets the lookup wait.
-func (l *claimList) request(now ports.Instant, startTS ports.Timestamp, ask *ports.Ask, out *sm.Effects) {
-	i, found := l.find(startTS)
+// request grants the claim of a transaction whose outcome is not cached, or lets the lookup wait. A free claim is kept
+// for the check that has the most time, or callers with short deadlines could pass it on among themselves for ever.
+func (l *claimList) request(now ports.Instant, r *claimRequest, ask *ports.Ask, out *sm.Effects) {
+	i, found := l.find(r.startTS)
 	if !found {
-		*l = slices.Insert(*l, i, claim{startTS: startTS, ttl: claimTTL, released: true})
+		*l = slices.Insert(*l, i, claim{startTS: r.startTS, ttl: claimTTL, released: true})
 	}
 	c := &(*l)[i]
 	for len(c.waiters) > 0 && c.waiters[0].deadline <= now {
 		c.waiters = c.waiters[1:]
 	}
-	switch {
-	case c.released:
-	case now < c.expiry:
-		c.waiters = append(c.waiters, claimWaiter{ask.Waiter, ask.Deadline})
+	hasMoreTime := func(w claimWaiter) bool { return w.deadline > now && w.callerDeadline > r.callerDeadline }
+	if !c.released && now < c.expiry || slices.ContainsFunc(c.waiters, hasMoreTime) {
+		c.waiters = append(c.waiters, claimWaiter{ask.Waiter, ask.Deadline, r.callerDeadline})
 		return
-	default:
+	}
+	if !c.released {
 		c.ttl = min(2*c.ttl, maxClaimTTL)
 	}
 	c.expiry, c.released = now.Add(c.ttl), false
@@ -85,7 +95,7 @@ func (l claimList) release(startTS ports.Timestamp) {
 	}
 }
 
-// finish removes the claim of a transaction whose outcome is cached, and notifies its waiters.
+// finish removes the claim of a transaction whose recovery has ended, and notifies its waiters.
 func (l *claimList) finish(startTS ports.Timestamp, out *sm.Effects) {
 	if i, found := l.find(startTS); found {
 		for _, w := range (*l)[i].waiters {
@@ -119,6 +129,7 @@ func (l claimList) fingerprint(h *sm.Hash) {
 		for _, w := range c.waiters {
 			h.Waiter(w.Waiter)
 			h.Instant(w.deadline)
+			h.Instant(w.callerDeadline)
 		}
 	}
 }

@@ -45,7 +45,7 @@ func TestClaimsAreExclusiveAndBounded(t *testing.T) {
 			"claim": func(t *rapid.T) {
 				startTS, m := draw(t)
 				waiter.Op++
-				ask := &ports.Ask{Waiter: waiter, Deadline: now.Add(claimInterval), Value: &claimRequest{startTS}}
+				ask := &ports.Ask{Waiter: waiter, Deadline: now.Add(claimInterval), Value: &claimRequest{startTS: startTS}}
 				told, age := step(ports.Event{Kind: ports.EventAsk, Ask: ask}), now.Sub(m.grantedAt)
 				if len(told) == 0 {
 					require.True(t, !m.cached && m.held && age < maxClaimTTL, "waits for a claim of age %v", age)
@@ -59,7 +59,8 @@ func TestClaimsAreExclusiveAndBounded(t *testing.T) {
 			"release": func(t *rapid.T) {
 				startTS, m := draw(t)
 				m.held = false
-				require.Empty(t, step(ports.Event{Kind: ports.EventLearn, Fact: &ports.Fact{Value: &claimRelease{startTS}}}))
+				release := &ports.Fact{Value: &claimRelease{startTS: startTS}}
+				require.Empty(t, step(ports.Event{Kind: ports.EventLearn, Fact: release}))
 			},
 			"outcome": func(t *rapid.T) {
 				startTS, m := draw(t)

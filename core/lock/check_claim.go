@@ -26,7 +26,8 @@ func (c *statusCheck) requestClaim(env *sm.Env, now ports.Instant, out *sm.Effec
 	tok, until := env.Token(), min(now.Add(claimInterval), c.query.deadline)
 	c.state, c.claim.gen = checkClaiming, tok.Gen
 	out.Ask(tok, &ports.Ask{
-		Kind: ports.AskValue, Waiter: ports.Waiter{Tok: tok}, Deadline: until, Value: &claimRequest{c.query.startTS},
+		Kind: ports.AskValue, Waiter: ports.Waiter{Tok: tok}, Deadline: until,
+		Value: &claimRequest{c.query.startTS, c.query.deadline},
 	})
 	pause := backoff.TxnLock.String()
 	if c.claim.waited == 0 {
@@ -54,19 +55,24 @@ func (c *statusCheck) onClaiming(env *sm.Env, ev *ports.Event, out *sm.Effects) 
 		c.startSurvey(env, ev.Now, out)
 	case ev.Now >= c.query.deadline:
 		c.fail(sm.Failure{Code: sm.FailDeadline})
+	case c.query.waitDeadline != 0 && ev.Now >= c.query.waitDeadline && c.claim.waited == claimTTL:
+		c.startSurvey(env, ev.Now, out) // a lock call has no time for a longer claim
 	default:
 		c.claim.waited = min(c.claim.waited+claimInterval, claimTTL)
 		c.requestClaim(env, ev.Now, out)
 	}
 }
 
-// releaseClaim lets another check take over from one that has ended. A claim that is still being requested may have
+// releaseClaim lets another check take over from one whose caller has stopped. After any other end, all waiting checks
+// continue, because they would end in the same way one after the other. A claim that is still being requested may have
 // been granted already; it then expires.
 func (c *statusCheck) releaseClaim(out *sm.Effects) {
-	if c.claim.held {
-		c.claim.held = false
-		out.Learn(&ports.Fact{Kind: ports.FactValue, Value: &claimRelease{c.query.startTS}})
+	if !c.claim.held {
+		return
 	}
+	c.claim.held = false
+	stopped := !c.Done() || c.failure.Code == sm.FailCancelled || c.failure.Code == sm.FailDeadline
+	out.Learn(&ports.Fact{Kind: ports.FactValue, Value: &claimRelease{c.query.startTS, !stopped}})
 }
 
 func (c *checkClaim) fingerprint(h *sm.Hash) {

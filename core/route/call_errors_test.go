@@ -150,7 +150,7 @@ func TestExhaustedLeaderGetsOneMoreAttempt(t *testing.T) {
 func TestSlowLeaderIsSkippedAfterLeaderTime(t *testing.T) {
 	r, _ := startCall(t)
 	r.Now = r.Now.Add(leaderTime)
-	require.Equal(t, "tikvDiskFull",
+	require.Equal(t, "value, tikvDiskFull", // the value is the write's latency
 		feedAndSummarize(r, coretest.RegionError(ports.RegionFault{Kind: ports.FaultDiskFull})))
 	r.Now = r.Now.Add(time.Second)
 	require.Equal(t, "send to 22@2", feedAndSummarize(r, ports.Event{Kind: ports.EventTimer}))

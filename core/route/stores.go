@@ -34,12 +34,13 @@ import (
 // The zero value is an empty cache. Not safe for concurrent use; its views are.
 type StoreTable struct {
 	// stores are sorted by id.
-	stores   []store
-	lookups  storeLookups
-	sleepers sleepers
-	listing  storeListing
-	view     *storeView `fp:"-"`
-	changed  bool       `fp:"-"`
+	stores    []store
+	lookups   storeLookups
+	sleepers  sleepers
+	listing   storeListing
+	writePeak writePeak
+	view      *storeView `fp:"-"`
+	changed   bool       `fp:"-"`
 }
 
 // Step implements [sm.Machine].
@@ -68,7 +69,7 @@ func (t *StoreTable) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 // View returns an immutable snapshot, safe for concurrent use.
 func (t *StoreTable) View() sm.StoreView {
 	if t.Changed() {
-		v := &storeView{stores: make([]*sm.Store, 0, len(t.stores))}
+		v := &storeView{stores: make([]*sm.Store, 0, len(t.stores)), writePeak: t.writePeak}
 		for i := range t.stores {
 			if s := &t.stores[i]; s.resolved {
 				v.stores = append(v.stores, s.entry)
@@ -96,7 +97,7 @@ func (t *StoreTable) Learns(env *sm.Env, _ ports.Instant, fact *ports.Fact) bool
 		ports.FactLocksLeft:
 	case ports.FactValue:
 		switch fact.Value.(type) {
-		case *labelsUsed, *leaderStalled, *storeWanted, *readTimed, *slowStoreTried:
+		case *labelsUsed, *leaderStalled, *storeWanted, *readTimed, *slowStoreTried, *writePeak:
 			return true
 		}
 	}
@@ -172,6 +173,10 @@ func (t *StoreTable) find(id ports.StoreID) (int, bool) {
 func (t *StoreTable) onLearn(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	f := ev.Fact
 	if f == nil {
+		return
+	}
+	if peak, ok := f.Value.(*writePeak); ok {
+		t.onWritePeak(*peak)
 		return
 	}
 	i, ok := t.find(cmp.Or(f.Store, f.Peer.Store))
@@ -396,6 +401,8 @@ func (t *StoreTable) Fingerprint(h *sm.Hash) {
 	t.lookups.fingerprint(h)
 	t.sleepers.fingerprint(h)
 	t.listing.fingerprint(h)
+	h.Uint(uint64(t.writePeak.latency))
+	h.Instant(t.writePeak.at)
 }
 
 // String implements [sm.Machine].
@@ -405,7 +412,8 @@ func (t *StoreTable) String() string {
 
 // storeView is an immutable snapshot, sorted by id.
 type storeView struct {
-	stores []*sm.Store
+	stores    []*sm.Store
+	writePeak writePeak
 }
 
 // Store implements [sm.StoreView].

@@ -3,6 +3,7 @@ package txn
 import (
 	"github.com/tikvx/tikvx/core/backoff"
 	"github.com/tikvx/tikvx/core/fanout"
+	"github.com/tikvx/tikvx/core/route"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/ts"
 	"github.com/tikvx/tikvx/ports"
@@ -29,8 +30,9 @@ func (c *Commit) onStart(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		c.startPipelined(env, now, out)
 		return
 	}
+	c.common.slowTTL = route.SlowLockTTL(env, now)
 	if c.common.pessimistic() {
-		// The primary is already locked, and its last heartbeat was at most half a TTL ago.
+		// The primary is already locked, and its last heartbeat was at most half a TTL ago. Its prewrite may raise the TTL.
 		env.Enter(hopHeartbeat)
 		c.heartbeat.begin(env, now, &c.common, now.Add(-c.common.lockTTL(env)/4), out)
 		env.Leave()

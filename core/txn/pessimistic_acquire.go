@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/core/fanout"
+	"github.com/tikvx/tikvx/core/route"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/ts"
 	"github.com/tikvx/tikvx/ports"
@@ -192,6 +193,9 @@ func (a *Acquire) Ended() ports.Timestamp { return a.finishedTxn }
 // Unanswered reports whether a request of the call may still lock keys, also if the call has succeeded.
 func (a *Acquire) Unanswered() bool { return a.unanswered || a.abandoned > 0 }
 
+// SlowTTL returns the TTL that slow stores have made the call give its locks, or 0; see [KeepAliveParams].
+func (a *Acquire) SlowTTL() time.Duration { return a.common.slowTTL }
+
 // MayHaveLocked reports whether the call may have locked a key, or may still lock one. Once the machine is Done, that
 // does not change.
 func (a *Acquire) MayHaveLocked() bool { return a.mayHoldLocks || a.abandoned > 0 }
@@ -241,6 +245,7 @@ func (a *Acquire) onStart(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	if a.params.Brief {
 		a.params.Patience = min(a.params.Patience, now.Add(env.Knobs.LockTTL))
 	}
+	a.common.slowTTL = route.SlowLockTTL(env, now)
 	a.fan.Start(a.params.Keys, hopWorkers)
 	if a.forUpdateTS == 0 {
 		a.fetchForUpdateTS(env, now, out)

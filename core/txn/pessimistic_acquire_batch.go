@@ -243,6 +243,7 @@ func (a *Acquire) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.K
 	w.Data.batch.blockerCommitting = a.params.Brief && !locks[0].Pessimistic() && locks[0].StartTS > a.params.StartTS
 	a.fan.resolve(env, now, i, lock.Spec{
 		Purpose: lock.Write, CallerTS: a.common.startTS, Attributes: a.common.attributes, Deadline: a.common.deadline,
+		WaitDeadline: max(a.params.Patience, 1),
 	}, locks, out)
 	a.onResolving(env, now, i, out)
 }

@@ -28,7 +28,9 @@ type KeepAliveParams struct {
 	StartTS ports.Timestamp
 	// Began is the instant at which PD issued StartTS. The primary's TTL is counted from Locked.
 	Began, Locked ports.Instant
-	Primary       []byte `fp:"shared"`
+	// SlowTTL is the [Acquire.SlowTTL] of the call that has locked the primary, or 0.
+	SlowTTL time.Duration
+	Primary []byte `fp:"shared"`
 	// ForUpdateTS is the for_update_ts of the primary's lock. If it is 0, a lost lock is not acquired again.
 	ForUpdateTS ports.Timestamp
 	Attributes  ports.Attributes
@@ -98,6 +100,7 @@ func (k *KeepAlive) startHeartbeat(env *sm.Env, now, locked ports.Instant, out *
 	p := &k.params
 	t := commonParams{
 		startTS: p.StartTS, startedAt: p.Began, deadline: ports.Never, primary: p.Primary, attributes: p.Attributes,
+		slowTTL: p.SlowTTL,
 	}
 	env.Enter(hopHeartbeat)
 	k.heartbeat.begin(env, now, &t, locked, out)
@@ -127,6 +130,7 @@ func (k *KeepAlive) afterLocking(env *sm.Env, now ports.Instant, out *sm.Effects
 	case k.cancelled, k.relock.failure.Failed():
 		k.ended = true
 	case k.relock.state == relockIdle:
+		k.params.SlowTTL = 0 // the new lock has a TTL of its own
 		k.startHeartbeat(env, now, k.relock.sentAt, out)
 	}
 }
@@ -147,6 +151,7 @@ func (k *KeepAlive) Fingerprint(h *sm.Hash) {
 	h.TS(k.params.StartTS)
 	h.Instant(k.params.Began)
 	h.Instant(k.params.Locked)
+	h.Uint(uint64(k.params.SlowTTL))
 	h.Bytes(k.params.Primary)
 	h.TS(k.params.ForUpdateTS)
 	h.Attributes(&k.params.Attributes)

@@ -21,7 +21,9 @@ type commonParams struct {
 	callerDeadline ports.Instant
 	primary        []byte `fp:"shared"`
 	// size is the total size of keys and values in bytes.
-	size       int
+	size int
+	// slowTTL is the [route.SlowLockTTL] from the start of the operation.
+	slowTTL    time.Duration
 	attributes ports.Attributes
 	// commit_ts must exceed floorTS, which is at least start_ts. maxCommitTS is the max_commit_ts of a fast commit.
 	floorTS, maxCommitTS ports.Timestamp
@@ -85,7 +87,7 @@ func (t *commonParams) lockTTL(env *sm.Env) time.Duration {
 		return max(env.Knobs.LockTTL, env.Knobs.MaxLockTTL)
 	}
 	bySize := time.Duration(float64(ttlPerRootMiB) * math.Sqrt(float64(t.size)/(1<<20)))
-	return max(env.Knobs.LockTTL, min(bySize, env.Knobs.MaxLockTTL))
+	return max(env.Knobs.LockTTL, t.slowTTL, min(bySize, env.Knobs.MaxLockTTL))
 }
 
 // maxAge returns the transaction age at which heartbeats stop.
@@ -138,6 +140,7 @@ func (t *commonParams) fingerprint(h *sm.Hash) {
 	h.Bool(t.blocksReaders)
 	h.Instant(t.fastUntil)
 	h.Int(t.concurrency)
+	h.Uint(uint64(t.slowTTL))
 	h.Bool(t.pipelined)
 	h.Bool(t.excludeTokenWait)
 	h.Int(int(t.progressTimeout))

@@ -145,6 +145,35 @@ func TestClaimOfAStuckCheckExpires(t *testing.T) {
 	r.await(first)
 }
 
+// All checks so far have lost a request, so the latest claim lasts for 4 s.
+func TestLockWithoutWaitOutlastsNoLongClaim(t *testing.T) {
+	t.Parallel()
+	r := newRecovery(t, sim.Config{}, true, 3, 1)
+	heal := r.w.Intercept(ports.VerbCheckSecondaryLocks, func(x *sim.Exchange) { x.Drop() })
+	for range 10 {
+		r.launch(time.Minute, r.read(r.keys[1]))
+	}
+	r.idle(3500 * time.Millisecond)
+	heal()
+	took, err := r.lockFirstKey(app.NoWait())
+	require.NoError(t, err)
+	require.Less(t, took, 1500*time.Millisecond)
+}
+
+func TestPermanentErrorOfARecoveryReachesAllCallers(t *testing.T) {
+	t.Parallel()
+	r := newRecovery(t, sim.Config{}, true, 50, 1)
+	intercept(r.w, "caller", ports.VerbCheckSecondaryLocks, func(x *sim.Exchange) {
+		x.Answer(&ports.CheckSecondaryLocksReply{Err: &ports.KeyError{Kind: ports.KeyErrorOther, Text: "no"}})
+	})
+	r.together(time.Second/2, func(key []byte) func(context.Context) error {
+		return func(ctx context.Context) error {
+			assert.ErrorIs(t, r.read(key)(ctx), app.ErrRejected)
+			return nil
+		}
+	})
+}
+
 func TestClaimOfACallerThatLeavesIsReleased(t *testing.T) {
 	t.Parallel()
 	r := newRecovery(t, sim.Config{}, true, 256, 1)
@@ -157,13 +186,71 @@ func TestClaimOfACallerThatLeavesIsReleased(t *testing.T) {
 	r.together(time.Second/2, r.read)
 }
 
-// The recovery takes 16 s, so claims expire. Each lasts twice as long as the one before.
+// The recovery takes 16 s, so claims expire. Each lasts twice as long as the one before, up to 4 s.
 func TestFewChecksRecoverAnAsyncCommitOnSlowStores(t *testing.T) {
 	t.Parallel()
 	r := newRecovery(t, sim.Config{}, true, 17, 1)
 	intercept(r.w, "caller", ports.VerbCheckSecondaryLocks, func(x *sim.Exchange) { x.Delay(16 * time.Second) })
 	r.together(time.Minute, r.read)
-	require.LessOrEqual(t, r.requests.count(ports.VerbCheckSecondaryLocks), 5*16)
+	require.LessOrEqual(t, r.requests.count(ports.VerbCheckSecondaryLocks), 6*16)
+}
+
+// Callers that have no time for the recovery keep coming, and each would get the claim from the one before.
+func TestCallerWithTimeGetsTheClaim(t *testing.T) {
+	t.Parallel()
+	r := newRecovery(t, sim.Config{}, true, 256, 1)
+	var patient *sim.Task
+	for i := range 600 {
+		r.w.Go("brief", func(*sim.Task) {
+			ctx, cancel := embed.Context(r.w, 200*time.Millisecond)
+			defer cancel()
+			_ = r.read(r.keys[i%len(r.keys)])(ctx)
+		})
+		if i == 100 {
+			patient = r.launch(time.Minute, r.read(r.keys[0]))
+		}
+		r.idle(2 * time.Millisecond)
+	}
+	require.True(t, patient.Done())
+}
+
+func (r *recovery) lockFirstKey(opts ...app.LockOption) (took time.Duration, lockErr error) {
+	return r.must(func(ctx context.Context) error {
+		tx, err := r.caller.Begin(ctx, app.Pessimistic())
+		if err != nil {
+			return err
+		}
+		_, lockErr = tx.Lock(ctx, r.keys[:1], opts...)
+		return tx.Rollback(ctx)
+	}), lockErr
+}
+
+func TestLockWithTimeKeepsItsRecoveryAtABusyStore(t *testing.T) {
+	t.Parallel()
+	r := newRecovery(t, sim.Config{}, true, 40, 1)
+	n := 0
+	intercept(r.w, "caller", ports.VerbCheckSecondaryLocks, func(x *sim.Exchange) {
+		if n++; n%20 == 0 {
+			x.AnswerRegionError(ports.RegionFault{Kind: ports.FaultServerIsBusy})
+		}
+	})
+	_, err := r.lockFirstKey(app.WaitUpTo(10 * time.Second))
+	require.NoError(t, err)
+	require.Less(t, n, 50)
+}
+
+// The region cache cannot follow the store, so the batches are grouped again and again.
+func TestJobGivesUpARecoveryThatNoRegionServes(t *testing.T) {
+	t.Parallel()
+	r := newRecovery(t, sim.Config{}, true, 3, 1)
+	intercept(r.w, "caller", ports.VerbCheckSecondaryLocks, func(x *sim.Exchange) {
+		x.AnswerRegionError(ports.RegionFault{Kind: ports.FaultEpochNotMatch})
+	})
+	job := r.w.Go("job", func(*sim.Task) {
+		_, err := r.caller.Admin().ResolveLocks(context.Background(), app.KeyRange{}, r.w.Reserve(1))
+		assert.ErrorIs(t, err, app.ErrUnavailable)
+	})
+	r.await(job)
 }
 
 func TestResolveLocksWaitsForNoRegionInTurn(t *testing.T) {
@@ -179,24 +266,24 @@ func TestResolveLocksWaitsForNoRegionInTurn(t *testing.T) {
 // The lock call checks the secondaries itself, or waits for a reader that does.
 func TestLockWaitLimitHoldsWhileSecondariesAreBusy(t *testing.T) {
 	t.Parallel()
-	for _, reader := range []bool{false, true} {
+	for _, c := range []struct {
+		readers int
+		option  app.LockOption
+		want    error
+		within  time.Duration
+	}{
+		{0, app.WaitUpTo(2 * time.Second), app.ErrLockTimeout, 3 * time.Second},
+		{10, app.WaitUpTo(2 * time.Second), app.ErrLockTimeout, 3500 * time.Millisecond},
+	} {
 		r := newRecovery(t, sim.Config{}, true, 3, 1)
 		require.NoError(t, r.w.Script("busy verb=CheckSecondaryLocks times=100000"))
-		if reader {
-			for range 10 { // each has the claim for twice as long
-				r.start(func(ctx context.Context) { _ = r.read(r.keys[1])(ctx) })
-			}
-			r.idle(16 * time.Second)
+		for range c.readers {
+			r.start(func(ctx context.Context) { _ = r.read(r.keys[1])(ctx) })
 		}
-		took := r.must(func(ctx context.Context) error {
-			tx, err := r.caller.Begin(ctx, app.Pessimistic())
-			if err != nil {
-				return err
-			}
-			assert.ErrorIs(t, errorOf(tx.Lock(ctx, r.keys[:1], app.WaitUpTo(2*time.Second))), app.ErrLockTimeout)
-			return tx.Rollback(ctx)
-		})
-		require.Less(t, took, 3500*time.Millisecond)
+		r.idle(8 * time.Second) // a claim of the longest TTL has just begun
+		took, err := r.lockFirstKey(c.option)
+		require.ErrorIs(t, err, c.want)
+		require.Less(t, took, c.within)
 	}
 }
 

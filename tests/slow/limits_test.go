@@ -63,6 +63,36 @@ func TestLockSurvivesAWriteQueue(t *testing.T) {
 	}
 }
 
+// Each transaction of a pool of workers outlasts half of the usual TTL, only because it waits in the store's queue.
+// Heartbeats for all of them would leave little capacity for the transactions.
+func TestHeartbeatsDoNotCrowdOutTransactions(t *testing.T) {
+	const capacity, length = 100, 40
+	for _, workers := range []int{100, 200} {
+		t.Run(fmt.Sprint(workers), func(t *testing.T) {
+			t.Parallel()
+			cfg := sim.Config{Stores: 1, Writes: sim.Capacity{PerSecond: capacity}}
+			simulate(t, cfg, func(ctx context.Context, w *sim.World, db *app.Client) error {
+				commits := 0
+				for i := range workers {
+					key := [][]byte{fmt.Append(nil, i)}
+					lock := func(tx *app.Txn) error { return errOf(tx.Lock(ctx, key)) }
+					w.Go("worker", func(*sim.Task) {
+						for transact(ctx, db, key, lock, app.Pessimistic()) == nil {
+							commits++
+						}
+					})
+					w.Current().Sleep(sec / capacity)
+				}
+				w.Current().Sleep(15 * sec)
+				before := commits
+				w.Current().Sleep(length * sec)
+				assert.Greater(t, commits-before, length*capacity/2*95/100, "a transaction takes two writes")
+				return nil
+			})
+		})
+	}
+}
+
 // The store needs a minute for the secondaries, and serves every request.
 func TestAllSecondariesAreCommitted(t *testing.T) {
 	t.Parallel()
