@@ -19,6 +19,8 @@ type writePeak struct {
 const (
 	// latenciesPerTTL lets a transaction wait for four writes in a row before its first heartbeat is due.
 	latenciesPerTTL = 8
+	// slowWrite is the latency from which the usual TTL of 3 s is too short.
+	slowWrite = 3 * time.Second / latenciesPerTTL
 	// maxSlowTTL limits how long the locks of a client that crashes on slow stores block others.
 	maxSlowTTL = time.Minute
 	// maxLockWait is the longest wait for another transaction that a lock request asks for.
@@ -57,7 +59,7 @@ func (c *Call) reportWriteLatency(env *sm.Env, now ports.Instant, out *sm.Effect
 	default:
 		return
 	}
-	if latency <= env.Knobs.LockTTL/latenciesPerTTL {
+	if latency <= slowWrite {
 		return
 	}
 	if peak := (writePeak{latency, now}); peak.replaces(writePeakOf(env)) {

@@ -21,7 +21,7 @@ import (
 //
 // A heartbeat waits a quarter of the TTL for its response. If it uses up that time, the next one doubles both the TTL
 // and the wait. A slow store checks the lock in the order of its queue, so a late heartbeat still saves the lock if it
-// was sent in time. Once the client knows that writes are slow, TTLs start at [route.SlowLockTTL].
+// was sent in time. Once the client knows that writes are slow, new locks start at [route.SlowLockTTL].
 type heartbeat struct {
 	heartbeatData
 	call route.Call
@@ -113,9 +113,6 @@ func (b *heartbeat) onResting(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		return
 	}
 	b.state, b.timer = heartbeatBeating, 0
-	if ttl := route.SlowLockTTL(env, ev.Now); ttl > b.ttl {
-		b.nextTTL, b.slow = max(b.nextTTL, ttl), true
-	}
 	timeout := b.ttl / 4
 	if b.slow {
 		timeout = b.nextTTL / 2
