@@ -27,7 +27,7 @@ func (r *simulation) healAndCheck() {
 		}
 		return
 	}
-	r.awaitLockCleanup(r.finishedTxns())
+	r.awaitLockCleanup(r.finishedTxns)
 	r.settle()
 	r.checkFutureRead()
 	r.runFinalSteps()
@@ -68,7 +68,7 @@ func (r *simulation) runFinalSteps() {
 	for _, t := range r.workload.Txns()[before:] {
 		late[t.Start] = true
 	}
-	r.awaitLockCleanup(late)
+	r.awaitLockCleanup(func() map[ports.Timestamp]bool { return late })
 }
 
 // finishedTxns returns the transactions that must hold no locks once their clients have had time to clean up. These are
@@ -85,7 +85,7 @@ func (r *simulation) finishedTxns() map[ports.Timestamp]bool {
 	// After PD faults, unknown outcomes are therefore skipped.
 	unverifiable := r.runsGC() && counts[sim.FaultSilentPD]+counts[sim.FaultRestartPD] > 0
 	for _, t := range r.workload.Txns() {
-		if unverifiable && t.Outcome == check.Unknown {
+		if t.Outcome == check.Unknown && (unverifiable || r.observer.retries.outlastedGrace(t.Start)) {
 			continue
 		}
 		if !gone[t.Task] && (once || t.Outcome == check.Committed && !r.observer.forcedTxns[t.Start]) {
@@ -109,9 +109,11 @@ func lockHolder(l *ports.Lock, txns map[ports.Timestamp]bool) ports.Timestamp {
 }
 
 // awaitLockCleanup waits until the finished transactions hold no locks. Each transaction's own client must remove its
-// locks, because no other call meets those locks.
-func (r *simulation) awaitLockCleanup(ended map[ports.Timestamp]bool) {
+// locks, because no other call meets those locks. finished is called anew, because a duplicate may arrive meanwhile.
+func (r *simulation) awaitLockCleanup(finished func() map[ports.Timestamp]bool) {
+	var ended map[ports.Timestamp]bool
 	held := func() int {
+		ended = finished()
 		return slices.IndexFunc(r.world.Locks(), func(l ports.Lock) bool {
 			start := lockHolder(&l, ended)
 			return start != 0 && !r.observer.lateLocks.isLate(start, l.Key)

@@ -95,7 +95,7 @@ func (r *simulation) fillReport() {
 	marks[MarkUnlimited] = uint64(r.calls.noDeadline)
 	r.report.Tally, r.report.Marks, r.report.Triples = tally, *marks, r.triples.coverage()
 	r.report.Needed = r.observer.invariants.Amplification()
-	perKey := r.profile.maxRequestsPerKey()
+	perKey := max(r.profile.maxRequestsPerKey(), r.observer.retries.requestsPerKey())
 	if r.validates() {
 		perKey = max(perKey, serializableRequestsPerKey)
 	}

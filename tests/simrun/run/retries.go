@@ -1,0 +1,57 @@
+package run
+
+import (
+	"time"
+
+	"github.com/tikvx/tikvx/ports"
+)
+
+// retries records the repeated requests that explain a commit's cost, or the locks that it has left.
+type retries struct {
+	// polls counts, for the first key of each prewrite, the responses that have reported another transaction's lock.
+	polls     map[lockID]int
+	mostPolls int
+	// primaries has the times of the first and the last request that commits each transaction's primary.
+	primaries map[ports.Timestamp][2]ports.Instant
+}
+
+const (
+	// maxPolls is how often a prewrite that backs off can meet a lock within the step timeout of a run without faults.
+	maxPolls = 16
+	// graceTime is how long a commit keeps trying after its caller's deadline, less one backoff.
+	graceTime = 4400 * time.Millisecond
+)
+
+func newRetries() retries {
+	return retries{polls: map[lockID]int{}, primaries: map[ports.Timestamp][2]ports.Instant{}}
+}
+
+func (r *retries) onPrewritten(q *ports.PrewriteRequest, reply *ports.PrewriteReply) {
+	if len(reply.Errors) > 0 && reply.Errors[0].Kind == ports.KeyLocked {
+		id := lockID{q.StartTS, string(q.Mutations[0].Key)}
+		r.polls[id]++
+		r.mostPolls = max(r.mostPolls, r.polls[id])
+	}
+}
+
+func (r *retries) onCommitSubmitted(q *ports.CommitRequest, at ports.Instant) {
+	if !q.IsPrimary {
+		return
+	}
+	span, seen := r.primaries[q.StartTS]
+	if !seen {
+		span[0] = at
+	}
+	span[1] = at
+	r.primaries[q.StartTS] = span
+}
+
+// requestsPerKey returns the requests that a key needs for its prewrite, its commit and the longest wait for a lock.
+func (r *retries) requestsPerKey() float64 { return float64(2 + min(r.mostPolls, maxPolls)) }
+
+// outlastedGrace reports whether an outage has kept a transaction from committing its primary for as long as the client
+// tries after the caller's deadline.
+func (r *retries) outlastedGrace(start ports.Timestamp) bool {
+	span := r.primaries[start]
+	return span[1].Sub(span[0]) >= graceTime
+}
