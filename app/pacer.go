@@ -99,7 +99,8 @@ func (t *Txn) awaitCommitStep() {
 		p.OnCommitBounds(len(t.engine.alsoValidUntil))
 	}
 	if !t.isLocking() && t.checks.empty() {
-		p.OnWrites(t.startTS, t.isSerializable() || t.engine.bounded(), func(yield func(key, value []byte) bool) {
+		validates := t.isSerializable() || t.engine.bounded() || t.commitOpts.within > 0
+		p.OnWrites(t.startTS, validates, func(yield func(key, value []byte) bool) {
 			for w := range t.Writes() {
 				if !yield(w.Key, w.Value) {
 					return

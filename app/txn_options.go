@@ -1,6 +1,10 @@
 package app
 
-import "github.com/tikvx/tikvx/ports"
+import (
+	"time"
+
+	"github.com/tikvx/tikvx/ports"
+)
 
 // WithTxnDefaults sets default options for every transaction. The options passed to [Client.Begin] and [Client.Update]
 // are applied after the defaults.
@@ -76,6 +80,27 @@ type commitAfter ports.Timestamp
 
 func (o commitAfter) applyTxn(t *Txn) { t.commitOpts.after = ports.Timestamp(o) }
 
+// CommitWithin limits the time from a transaction's start timestamp to its commit timestamp, as PD's clock measures it
+// in whole milliseconds. The commit of an older transaction fails with [ErrTxnTooOld], and [Client.Update] retries it.
+// A program that has changed a setting can therefore wait for d, and then knows that no transaction can still commit
+// on the basis of the old setting. The option does not interrupt any call, and is no substitute for a deadline.
+//
+// The option sends no request, and keeps one-phase and async commit. It applies in addition to [CheckCommitTS] and
+// [ValidUntil], and of several CommitWithin options the shortest counts. [Txn.Configure] can add it. A transaction
+// without writes or locks has no commit timestamp, and is not limited. d must be positive.
+func CommitWithin(d time.Duration) TxnOption { return commitWithin(d) }
+
+type commitWithin time.Duration
+
+func (o commitWithin) applyTxn(t *Txn) {
+	switch d, limit := time.Duration(o), &t.commitOpts.within; {
+	case d <= 0:
+		*limit = -1 // checkOptions rejects it
+	case *limit == 0 || d < *limit:
+		*limit = d
+	}
+}
+
 // CheckCommitTS calls ok with the timestamp at which a transaction is about to commit. If ok returns false, the
 // transaction is aborted with [ErrAssertion], and [Client.Update] does not retry it. The option is for data that is
 // valid only until a certain time, such as a lease. ok may be called more than once. It must return quickly, because no
@@ -149,9 +174,9 @@ func (allowDiskFull) applyTxn(t *Txn) { t.snapshot.options.attributes.AllowedOnA
 // Configure adds options to a running transaction, for code that learns only later how it must commit. It sends no
 // request. If an option is not allowed, Configure fails with [ErrMisuse] and changes nothing.
 //
-// [TwoPhaseOnly], [CausalConsistency], [SplitLargeWrites] and [ReportCommit] are always allowed. The priorities,
-// [ResourceGroup], [Unlimited], [ResourceTag], [RequestSource], [TxnSource] and [AllowDiskFull] are allowed unless the
-// transaction is already pessimistic.
+// [TwoPhaseOnly], [CausalConsistency], [CommitWithin], [SplitLargeWrites] and [ReportCommit] are always allowed. The
+// priorities, [ResourceGroup], [Unlimited], [ResourceTag], [RequestSource], [TxnSource] and [AllowDiskFull] are allowed
+// unless the transaction is already pessimistic.
 //
 // [Pessimistic] is allowed until the first assertion, or the first call of [Txn.Lock] or [Txn.ID].
 // After Pessimistic is added, Lock treats the transaction as if it had read without a lock, and scans in progress and
@@ -176,8 +201,12 @@ func (t *Txn) Configure(opts ...TxnOption) error {
 
 // whyNotLate returns the reason why Configure cannot add an option, or "" if it can.
 func (t *Txn) whyNotLate(o TxnOption) string {
-	switch o.(type) {
+	switch o := o.(type) {
 	case nil, twoPhaseOnly, causalConsistency, splitLargeWrites, reportCommit:
+	case commitWithin:
+		if o <= 0 {
+			return "CommitWithin needs a positive duration"
+		}
 	case priorityOption, resourceGroup, resourceTag, requestSource, unlimitedOption, txnSource, allowDiskFull:
 		if t.isPessimistic() { // heartbeats and lock releases read the attributes in the background
 			return "request options cannot change once the transaction is pessimistic; set them earlier"
@@ -201,6 +230,8 @@ type commitSettings struct {
 	splitRegions bool
 	// after is the timestamp of [CommitAfter], which commit_ts must exceed, or 0.
 	after ports.Timestamp
+	// within is the shortest duration of [CommitWithin], or 0. It is negative after an invalid option.
+	within time.Duration
 	// checkTS is the callback of [CheckCommitTS], or nil.
 	checkTS checkCommitTS
 	reports []*Commit
@@ -225,6 +256,8 @@ func (t *Txn) checkOptions(op string) error {
 	case t.commitOpts.after != 0 && !t.commitOpts.after.Readable() || t.commitOpts.after == ports.MaxTimestamp:
 		return misuse(op, "CommitAfter",
 			"no timestamp comes after it; pass a timestamp from PD, such as that of an earlier commit")
+	case t.commitOpts.within < 0:
+		return misuse(op, "CommitWithin", "needs a positive duration")
 	}
 	if err := t.snapshot.options.checkReplicaOptions(op); err != nil {
 		return err

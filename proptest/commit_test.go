@@ -58,6 +58,9 @@ func (ck *checker) checkCommit(r *result, tx *txnModel) string {
 		if wrong := cmp.Or(stored.diff(tx.writes), r.lease.checkCommit(stored.ts)); wrong != "" {
 			return wrong
 		}
+		if tx.begin.tooLate(r.ts, stored.ts) {
+			return fmt.Sprintf("committed at %d, after its time limit", stored.ts)
+		}
 		if wrong := ck.checkNoConflict(tx, stored.ts); wrong != "" {
 			return wrong
 		}
@@ -172,7 +175,8 @@ func (ck *checker) checkCommitError(r *result, tx *txnModel) string {
 		ck.hidesChange(r, tx),
 		errors.Is(r.err, app.ErrTxnAborted) && ck.faults, errors.Is(r.err, app.ErrUnavailable) && touched,
 		errors.Is(r.err, app.ErrAssertion) && (ck.assertionMayFail(tx) || tx.begin.has("refuse-commit")),
-		errors.Is(r.err, errLeaseOver) && r.lease.refused:
+		errors.Is(r.err, errLeaseOver) && r.lease.refused,
+		errors.Is(r.err, app.ErrTxnTooOld) && tx.begin.tooLate(r.ts, r.after):
 		return ""
 	}
 	return r.checkError()

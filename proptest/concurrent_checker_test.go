@@ -50,6 +50,9 @@ func (r *run) checkTxn(begin *event) []string {
 	if wrong := begin.lease.checkCommit(committed); wrong != "" {
 		o.fail("late commit: %s", wrong)
 	}
+	if begin.tooLate(begin.txn, committed) {
+		o.fail("late commit: at %s, after its time limit", formatTS(committed))
+	}
 	if committed <= o.newest {
 		o.fail("early commit: at %s, although it has read %s", formatTS(committed), formatTS(o.newest))
 	}

@@ -28,6 +28,7 @@ func drawEngineWorkload(t *rapid.T) *workload {
 			continue
 		}
 		a.flags = append(a.flags, pick(t, nil, []string{"cached"}, []string{"leased"}, []string{"cached", "renewed"})...)
+		a.flags = append(a.flags, pick(t, nil, nil, []string{"limited"})...)
 		a.wait = pick(t, 0, 0, 2*ms, 100*ms)
 		if w.recipe != nil || a.has("pipelined") {
 			continue

@@ -315,6 +315,8 @@ func (o *txnChecker) errorAllowed(e *event) bool {
 			e.verb == "commit" && (o.begin.has("fail-on-lock") || o.prewriteWaitExpired(e))
 	case is(errLeaseOver):
 		return o.begin.lease.refused
+	case is(app.ErrTxnTooOld):
+		return e.verb == "commit" && o.begin.has("limited") && e.ended.Sub(o.begin.began) > o.begin.timeLimit()
 	case is(app.ErrKeyExists):
 		return o.hasInserts || e.verb == "insert"
 	case is(app.ErrLocked):

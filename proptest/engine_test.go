@@ -59,6 +59,7 @@ func (s *step) drawEngineOptions(t *rapid.T, letter rune) {
 	}
 	s.drawFlag(t, "cached")
 	s.drawFlag(t, "leased", "renewed")
+	s.drawFlag(t, "limited")
 	s.wait = rapid.SampledFrom([]time.Duration{0, time.Millisecond, time.Second}).Draw(t, "lease")
 }
 
@@ -101,6 +102,9 @@ func (l *lease) validUntil(_ context.Context, at ports.Timestamp) (ports.Timesta
 func (s *step) engineOptions() (opts []app.TxnOption, l *lease) {
 	if s.has("cached") {
 		opts = append(opts, app.CacheTxnReads())
+	}
+	if s.has("limited") {
+		opts = append(opts, app.CommitWithin(time.Hour), app.CommitWithin(s.timeLimit()), app.CommitWithin(time.Hour))
 	}
 	if s.has("leased") || s.has("renewed") {
 		l = &lease{wait: s.wait, renews: s.has("renewed")}
@@ -258,4 +262,12 @@ func (l *lease) checkCommit(commitTS ports.Timestamp) string {
 		return fmt.Sprintf("committed at %d, but it was valid until %d", commitTS, l.until)
 	}
 	return ""
+}
+
+// timeLimit returns the duration of CommitWithin for a begin step with the flag limited.
+func (s *step) timeLimit() time.Duration { return max(s.wait, time.Millisecond) }
+
+// tooLate reports whether the transaction that the step has begun at start must not commit at ts.
+func (s *step) tooLate(start, ts ports.Timestamp) bool {
+	return s.has("limited") && ts.Time().Sub(start.Time()) > s.timeLimit()
 }

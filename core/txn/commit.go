@@ -2,6 +2,7 @@ package txn
 
 import (
 	"strconv"
+	"time"
 
 	"github.com/tikvx/tikvx/core/backoff"
 	"github.com/tikvx/tikvx/core/buffer"
@@ -149,6 +150,9 @@ type Params struct {
 	Check bool
 	// Bounded lets the caller set an upper bound on commit_ts, also in a fast commit; see [Commit.AsksBound].
 	Bounded bool
+	// Within, if positive, limits how far the physical time of commit_ts may exceed that of StartTS. A transaction that
+	// cannot meet the limit is aborted with [sm.FailTxnTooOld].
+	Within time.Duration
 	// FailOnLock treats a live transaction's lock as a write conflict instead of waiting for it.
 	FailOnLock bool
 	// Abort rolls the transaction back instead of committing it. This removes the prewrites that a [Contention] has left.
@@ -221,8 +225,8 @@ func (c *Commit) Init(p Params) {
 	c.writes = collectWrites(&p.View, &p.Locks)
 	c.common = commonParams{
 		startTS: p.StartTS, startedAt: p.Began, deadline: p.Deadline, callerDeadline: p.Leaves, size: c.writes.size,
-		attributes: p.Attributes,
-		floorTS:    max(p.StartTS, p.Locks.ForUpdateTS, p.Locks.ReadTS), forUpdateTS: p.Locks.ForUpdateTS,
+		attributes: p.Attributes, within: p.Within,
+		floorTS: max(p.StartTS, p.Locks.ForUpdateTS, p.Locks.ReadTS), forUpdateTS: p.Locks.ForUpdateTS,
 		lateLocks: p.Locks.Late, failOnLock: p.FailOnLock, blind: p.Locks.Blind, concurrency: p.Pace,
 	}
 	// An earlier commit may have left async locks, and a serializable transaction's pessimistic locks cannot be pushed.

@@ -2,8 +2,17 @@ package txn
 
 import (
 	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/core/ts"
 	"github.com/tikvx/tikvx/ports"
 )
+
+// latestCommitTS returns the highest commit_ts that [Params].Within allows: the last timestamp of its millisecond.
+func (t *commonParams) latestCommitTS() ports.Timestamp {
+	if t.within <= 0 {
+		return ports.MaxTimestamp
+	}
+	return ts.Add(t.startTS, t.within) | (1<<ports.LogicalBits - 1)
+}
 
 // AsksBound returns the lowest commit_ts that is still possible, and true if the machine has paused for the caller to
 // name the highest commit_ts that it accepts. The caller then calls [Commit.Bound] and resumes the machine. With

@@ -32,6 +32,11 @@ func checkCommitTS(env *sm.Env, t *commonParams, commitTS ports.Timestamp) sm.Fa
 	if commitTS <= t.startTS {
 		return sm.Failure{Code: sm.FailProtocol, Text: "a commit timestamp not above the start timestamp"}
 	}
+	if commitTS > t.latestCommitTS() {
+		return sm.Failure{
+			Code: sm.FailTxnTooOld, Text: "it had to commit within " + t.within.String() + " of its start (CommitWithin)",
+		}
+	}
 	return checkAge(env, ts.Sub(commitTS, t.startTS))
 }
 

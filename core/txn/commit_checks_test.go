@@ -44,6 +44,9 @@ func TestCommitTSOutOfRangeIsRejected(t *testing.T) {
 		f := checkCommitTS(testEnv(sm.Clock{}), &tm, ts)
 		require.Equal(t, want, f.Code, ts)
 	}
+	tm.startTS, tm.within = ms(1000)+7, time.Second
+	require.Equal(t, sm.FailNone, checkCommitTS(testEnv(sm.Clock{}), &tm, ms(2001)-1).Code)
+	require.Equal(t, sm.FailTxnTooOld, checkCommitTS(testEnv(sm.Clock{}), &tm, ms(2001)).Code)
 	hour := time.Hour.Milliseconds()
 	for least, want := range map[ports.Timestamp]sm.FailureCode{
 		ms(2000): sm.FailNone, ms(1000 + hour): sm.FailNone, ms(1001 + hour): sm.FailRejected,

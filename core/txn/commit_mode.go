@@ -99,7 +99,9 @@ func (t *commonParams) allowFastCommit(env *sm.Env, now ports.Instant, floor por
 	}
 	maxAge = min(maxAge, env.Knobs.MaxCommitAge)
 	t.fastUntil, t.maxCommitTS = until, ports.ComposeTimestamp(t.startTS.Physical()+maxAge.Milliseconds()-1, 0)
-	if t.validUntil != 0 { // a store that would exceed the bound writes two-phase locks instead
+	// A store that would exceed a bound writes two-phase locks instead.
+	t.maxCommitTS = min(t.maxCommitTS, t.latestCommitTS())
+	if t.validUntil != 0 {
 		t.maxCommitTS = min(t.maxCommitTS, t.validUntil)
 	}
 	return true

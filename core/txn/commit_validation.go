@@ -144,6 +144,6 @@ func (c *Commit) commitUnlocked(env *sm.Env, now ports.Instant, out *sm.Effects)
 		c.validate(env, now, out)
 		return
 	}
-	c.checkTS, c.bounded = false, false // the timestamp is no commit_ts
+	c.checkTS, c.bounded, c.common.within = false, false, 0 // the timestamp is no commit_ts
 	c.fetchCommitTS(env, now, out)
 }

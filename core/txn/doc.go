@@ -56,7 +56,8 @@
 //
 // The caller's bound on commit_ts (commit_bound.go) is therefore requested before the prewrites, and sent with them as
 // max_commit_ts. A store that would exceed it writes two-phase locks, and the caller is asked again for the commit_ts
-// from PD.
+// from PD. The fixed bound of [Params].Within is sent in the same way, and a later commit_ts from PD aborts the
+// transaction.
 //
 // A transaction falls back to a slower mode, never to a faster one. It does so when its keys turn out to lie in several
 // regions, and when a store responds without a timestamp because it has written ordinary two-phase locks. A prewrite

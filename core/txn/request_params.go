@@ -29,6 +29,8 @@ type commonParams struct {
 	floorTS, maxCommitTS ports.Timestamp
 	// validUntil is the highest commit_ts that the caller accepts, or 0 if it has named none; see [Params].Bounded.
 	validUntil ports.Timestamp
+	// within is [Params].Within.
+	within time.Duration
 	// forUpdateTS is the highest for_update_ts of the transaction's locks, or 0 if the transaction is optimistic.
 	forUpdateTS ports.Timestamp
 	// lateLocks is set if a pessimistic lock request may still arrive at a store.
@@ -132,6 +134,7 @@ func (t *commonParams) fingerprint(h *sm.Hash) {
 	h.TS(t.floorTS)
 	h.TS(t.maxCommitTS)
 	h.TS(t.validUntil)
+	h.Int(int(t.within))
 	h.TS(t.forUpdateTS)
 	h.Bool(t.lateLocks)
 	h.Bool(t.failOnLock)

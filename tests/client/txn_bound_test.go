@@ -3,12 +3,15 @@ package client_test
 import (
 	"context"
 	"errors"
+	"math"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -227,4 +230,61 @@ func TestCodesInABoundsErrorDoNotDescribeTheCommit(t *testing.T) {
 	}, app.ValidUntil(func(context.Context, ports.Timestamp) (ports.Timestamp, error) {
 		return 0, errors.Join(errSchemaChanged, app.ErrConflict)
 	}))
+}
+
+// A prewrite arrives after the limit, and after a read that has raised the store's max_ts.
+func TestCommitWithinHoldsInEachMode(t *testing.T) {
+	t.Parallel()
+	unbounded := func(context.Context, ports.Timestamp) (ports.Timestamp, error) { return ports.MaxTimestamp, nil }
+	for _, tc := range []struct {
+		opt  app.TxnOption
+		keys []string
+		mode app.CommitMode
+	}{
+		{nil, []string{"a=1"}, app.OnePhase},
+		{nil, []string{"a=1", "z=1"}, app.AsyncCommit},
+		{app.TwoPhaseOnly(), []string{"a=1"}, app.TwoPhase},
+		{app.CausalConsistency(), []string{"a=1"}, app.OnePhase},
+		{app.Pessimistic(), []string{"a=1"}, app.OnePhase},
+		{app.ValidUntil(unbounded), []string{"a=1"}, app.OnePhase},
+		{app.AlsoValidUntil(unbounded), []string{"a=1", "z=1"}, app.AsyncCommit},
+		{app.CheckCommitTS(func(ports.Timestamp) bool { return true }), []string{"a=1"}, app.TwoPhase},
+	} {
+		run(t, sim.Config{Splits: keyList("m")}, func(w *simtest.World, reader *app.Client) {
+			w.Script("delay by=2s verb=Prewrite key=a times=1")
+			w.Go("reader", func(ctx context.Context) error {
+				time.Sleep(1500 * time.Millisecond)
+				return reader.View(ctx, func(ctx context.Context, s *app.Snapshot) error {
+					return errorOf(s.BatchGet(ctx, keyList("a")))
+				})
+			})
+			var commit app.Commit
+			var starts []ports.Timestamp
+			w.NoErr(w.Client("fast", app.FastCommits()).Update(w.Context(), func(_ context.Context, tx *app.Txn) error {
+				starts = append(starts, tx.StartTS())
+				return errors.Join(putPairs(tx, tc.keys...), tx.Configure(app.CommitWithin(time.Second)))
+			}, tc.opt, app.CommitWithin(time.Hour), app.ReportCommit(&commit)))
+			require.Len(w, starts, 2)
+			require.Equal(w, tc.mode, commit.Mode)
+			require.LessOrEqual(w, commit.TS.Time().Sub(starts[1].Time()), time.Second)
+		})
+	}
+}
+
+func TestCommitWithinReportsItsLimit(t *testing.T) {
+	t.Parallel()
+	run(t, sim.Config{}, func(w *simtest.World, db *app.Client) {
+		ctx, limit := w.Context(), app.CommitWithin(time.Second)
+		require.ErrorIs(w, errorOf(db.Begin(ctx, app.CommitWithin(0), limit)), app.ErrMisuse)
+		writer, reader := beginWith(w, db, limit), beginWith(w, db, limit)
+		patient := beginWith(w, db, app.CommitWithin(math.MaxInt64))
+		require.ErrorIs(w, patient.Configure(limit, app.CommitWithin(-time.Second)), app.ErrMisuse)
+		w.NoErr(errors.Join(putPairs(writer, "a=1"), putPairs(patient, "b=1"), errorOf(reader.Exists(ctx, b("a")))))
+		time.Sleep(2 * time.Second)
+		_, err := writer.Commit(ctx)
+		require.EqualError(w, err, "tikvx: commit: transaction too old: it had to commit within 1s of its start "+
+			"(CommitWithin); retry it, and commit sooner")
+		require.True(w, errors.Is(err, app.ErrTxnTooOld) && app.Retryable(err))
+		w.NoErr(errors.Join(errorOf(reader.Commit(ctx)), errorOf(patient.Commit(ctx))))
+	})
 }

@@ -276,6 +276,9 @@ func (t *transition) commit(p txn.Params) {
 	c := t.c
 	p.StartTS, p.Deadline, p.Fast, p.Causal = c.start, deadline, c.program.Fast, c.program.Causal
 	p.Bounded = c.program.Bounds > 0
+	if c.program.CommitWithin {
+		p.Within = commitWithin
+	}
 	if c.program.Serializable {
 		p.Reads = c.history.readSet()
 	}
@@ -320,6 +323,8 @@ func (t *transition) checkFailure(what string, f *sm.Failure) {
 	switch {
 	case !f.Failed(), c.canceled, c.late:
 	case f.Code == sm.FailAssertion && c.program.Bounds > 0 && c.history.bounds == c.program.Bounds:
+	case f.Code == sm.FailTxnTooOld && c.program.CommitWithin:
+		t.edge.aborted = true
 	case f.Code == sm.FailKeyExists && len(c.history.absent) > 0:
 	case f.Code == sm.FailConflict:
 		t.recordConflict()

@@ -72,3 +72,27 @@ func boundScenarios() []ruleScenario {
 		inTwoRegions("engine: bound that is renewed", "", twice, reader).with(Cancel),
 	}
 }
+
+// timeLimitScenarios have a transaction with CommitWithin in each commit mode. After the oracle's time has advanced, a
+// reader raises the stores' max_ts, or pushes the primary's min_commit_ts, beyond the limit.
+func timeLimitScenarios() []ruleScenario {
+	causal, bounded := writer("ab"), writer("ab")
+	causal.Causal, bounded.Bounds = true, 2
+	reader := program("reader", Get.on("b"))
+	list := []ruleScenario{
+		inOneRegion("time limit, one-phase", "", writer("ab"), reader),
+		inTwoRegions("time limit, async", "", writer("ab"), reader),
+		inTwoRegions("time limit, two-phase", "", program("write ab", Write.on("ab")), reader),
+		inOneRegion("time limit, causal", "", causal, reader),
+		inOneRegion("time limit, pessimistic", "", program("lock a", Lock.on("a"), Write.on("ab")).fast(), reader),
+		inOneRegion("time limit, pipelined", "", program("load", Flush.on("a"), Write.on("ab")), reader),
+		inOneRegion("time limit, serializable", "", serializable("skew", Get.on("a"), Write.on("b")), reader),
+		inOneRegion("time limit and a bound", "", bounded, reader),
+	}
+	for i := range list {
+		c := &list[i]
+		c.clients[0].CommitWithin = true
+		c.quick, c.large, c.pairs = []Fault{Expire}, true, [][2]Fault{{Lose, Expire}, {Crash, Expire}, {Expire, Cancel}}
+	}
+	return list
+}

@@ -249,7 +249,7 @@ func ruleConfigs(f suite) []Config {
 	var list []Config
 	all := slices.Concat(readScenarios(), failureScenarios(), sharedScenarios(), rerunScenarios(),
 		blindWriteScenarios(), pipelinedScenarios(), advanceScenarios(), unchangedScenarios(), boundScenarios(),
-		probeScenarios(), secondariesScenarios(), claimScenarios())
+		timeLimitScenarios(), probeScenarios(), secondariesScenarios(), claimScenarios())
 	for _, c := range all {
 		if f == short {
 			list = append(list, c.config(0))

@@ -58,7 +58,7 @@
 //   - Once the program has read any key, a key that it writes, or locks exclusively without its value, has no record of
 //     another transaction between the read timestamp and the commit. A key under a shared lock has no other version in
 //     that interval.
-//   - The commit timestamp is above every timestamp at which the transaction has read, and within the program's bound.
+//   - The commit timestamp is above every timestamp at which the transaction has read, and within the program's bounds.
 //   - A key that is marked as unchanged gets no new version.
 //   - Without faults, operators and expired locks, a transaction loses no lock unless it has given up a primary. A
 //     write conflict then needs a read, and another transaction that was not committed before it. The exceptions

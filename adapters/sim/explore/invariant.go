@@ -229,6 +229,9 @@ func (c *client) checkTerminal(e *engine, expired bool) string {
 			return "is committed in part"
 		}
 	}
+	if commit := e.commitOf(c.start); c.program.CommitWithin && commit.Physical() > c.start.Physical() {
+		return fmt.Sprintf("was committed at %s, after its time limit", tsName(commit))
+	}
 	wrong := c.history.check(e, c.start, expired)
 	if wrong == "" && c.program.Serializable {
 		return c.checkSerializable(e)

@@ -121,6 +121,9 @@ type Program struct {
 	// Bounds, if not 0, makes the commit ask for a bound on its timestamp. The program accepts the timestamp in question,
 	// and no higher one, this many times. Then it refuses.
 	Bounds int
+	// CommitWithin limits the time from start_ts to commit_ts, so that the transaction cannot commit once the oracle's
+	// time has advanced, as it does with [Expire].
+	CommitWithin bool
 	// Serializable makes the commit validate the reads, which must then match the data at its commit_ts. Such a program
 	// has no Flush, Advance, GuardAt or ShareAt.
 	Serializable bool

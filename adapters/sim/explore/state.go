@@ -2,6 +2,7 @@ package explore
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim/mvcc"
 	"github.com/tikvx/tikvx/ports"
@@ -41,6 +42,8 @@ const (
 	// every lock's TTL.
 	epoch = 1_000_000
 	leap  = 60_000
+	// commitWithin is the limit of [Program].CommitWithin. One advance exceeds it by the least possible amount.
+	commitWithin = (leap - 1) * time.Millisecond
 )
 
 func (s *state) now() ports.Timestamp {

@@ -37,7 +37,7 @@ type edge struct {
 	heartbeats []uint64
 	// relocks is set if the heartbeat is locking the primary again.
 	relocks bool
-	// aborted is set if a call failed because the transaction was rolled back or lost a lock.
+	// aborted is set if a call failed because the transaction was rolled back, lost a lock or passed its time limit.
 	aborted bool
 	// conflict is not 0 if a call has ended with a write conflict: see [view.horizon].
 	conflict ports.Timestamp

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"testing"
+	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/app"
@@ -155,3 +156,18 @@ func (h taskStarter) OnCallStart(ctx context.Context, _ app.CallStart) context.C
 }
 
 func (taskStarter) OnCallEnd(context.Context, app.CallEnd) {}
+
+// The writer is too old only if it begins before both sleeps of its rival, and commits after them. The stored data does
+// not show when it has begun.
+func TestCommitWithinKeepsReduceOn(t *testing.T) {
+	writer := func(s scene) string { return s.tryPut(keyX, app.CommitWithin(3*time.Second)) }
+	sleeper := func(s scene) string {
+		for range 2 {
+			time.Sleep(2 * time.Second)
+			must(s.db.Get(s, keyY))
+		}
+		return "done"
+	}
+	race(txnData, writer, sleeper, "ok/done transaction-too-old/done").check(t)
+	race(txnData, sleeper, writer, "done/ok done/transaction-too-old").check(t)
+}

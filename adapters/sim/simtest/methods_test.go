@@ -35,7 +35,7 @@ func methodRows() map[string]row {
 		"Admin.Raw": makesView, "Admin.WithParallel": makesView, "Snapshot.With": makesView, "Txn.Savepoint": makesView,
 
 		"Txn.Configure": local, "Txn.Finished": local, "Txn.Len": local, "Txn.Mark": local, "Txn.ReadOnly": local,
-		"Txn.Size": local, "Txn.Writes": local, "Txn.Written": local,
+		"Txn.IsPessimistic": local, "Txn.Size": local, "Txn.Writes": local, "Txn.Written": local,
 		"Savepoint.Before": local, "Savepoint.Release": local, "Savepoint.Rollback": local, "Savepoint.Writes": local,
 		"Iterator.Close": local, "Iterator.Err": local, "Iterator.Key": local, "Iterator.Value": local,
 		"Iterator.Next": {reason: "the rows of the three methods that return an iterator call it"},

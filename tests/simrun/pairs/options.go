@@ -142,6 +142,7 @@ var options = []option{
 	plain("Serializable", app.Serializable()),
 	plain("TwoPhaseOnly", app.TwoPhaseOnly()),
 	plain("CausalConsistency", app.CausalConsistency()),
+	plain("CommitWithin", app.CommitWithin(commitLimit)),
 	plain("FailOnLock", app.FailOnLock()),
 	plain("SplitLargeWrites", app.SplitLargeWrites()),
 	plain("TxnSource", app.TxnSource(labelNumber)),

@@ -164,7 +164,7 @@ func (c *caller) inspectTxn(s *step) error {
 	for k, w := range t.writes {
 		size += len(k) + len(w.data)
 	}
-	c.expect("the state", []any{t.StartTS(), t.Finished()}, []any{t.start, false})
+	c.expect("the state", []any{t.StartTS(), t.Finished(), t.IsPessimistic()}, []any{t.start, false, t.pessimistic})
 	if !t.pipelined {
 		c.expect("the size", []int{t.Len(), t.Size()}, []int{len(t.writes), size})
 	}

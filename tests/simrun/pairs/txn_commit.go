@@ -3,6 +3,7 @@ package pairs
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/tikvx/tikvx/app"
 )
@@ -46,6 +47,9 @@ func (c *caller) commit(*step) error {
 	return c.checkCommit(commit, err)
 }
 
+// commitLimit is the duration of CommitWithin. Only faults delay a transaction for so long.
+const commitLimit = 20 * time.Second
+
 // checkCommit records the result of a commit, and checks it against the transaction's options.
 func (c *caller) checkCommit(commit app.Commit, err error) error {
 	t, has := c.txn, c.txn.options.has
@@ -61,6 +65,7 @@ func (c *caller) checkCommit(commit app.Commit, err error) error {
 		"ReportCommit": c.reported == commit, "CommitAfter": commit.TS > c.commitAfter, "OnMemory": t.memory > 0,
 		"CheckCommitTS": commit.TS == t.approved, "ValidUntil": commit.TS <= t.bound,
 		"AlsoValidUntil": commit.TS <= t.addedBound,
+		"CommitWithin":   commit.TS.Time().Sub(t.start.Time()) <= commitLimit,
 		"TwoPhaseOnly":   commit.Mode != app.OnePhase && commit.Mode != app.AsyncCommit,
 	} {
 		if has(option) && t.hasWrites() && !holds {

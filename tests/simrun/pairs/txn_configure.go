@@ -11,7 +11,7 @@ import (
 // Configure always accepts the options in alwaysLate, and accepts those in optimisticLate until the transaction is
 // pessimistic. For the option Pessimistic itself, see [caller.configure].
 var (
-	alwaysLate     = []string{"TwoPhaseOnly", "CausalConsistency", "SplitLargeWrites", "ReportCommit"}
+	alwaysLate     = []string{"TwoPhaseOnly", "CausalConsistency", "CommitWithin", "SplitLargeWrites", "ReportCommit"}
 	optimisticLate = []string{
 		"HighPriority", "LowPriority", "ResourceGroup", "Unlimited", "ResourceTag", "RequestSource", "TxnSource",
 		"AllowDiskFull",
