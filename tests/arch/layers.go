@@ -68,12 +68,15 @@ var layers = []layer{
 		library: true, api: true, isTestSupport: true, tests: []string{"core"}},
 	{name: "textfile", folders: []string{"internal/textfile", "internal/jsonbytes"}, library: true},
 	{name: "tuplecodec", folders: []string{"internal/tuplecodec"}, library: true, pure: true},
+	{name: "tableformat", folders: []string{"internal/tableformat"}, imports: []string{"ports"}, library: true},
 	{name: "retrylog", folders: []string{"internal/retrylog"}, library: true, api: true},
 	{name: "diskspace", folders: []string{"internal/diskspace"}, library: true},
 	{name: "safelog", folders: []string{"internal/safelog"}, library: true, api: true},
 	{name: "errscope", folders: []string{"internal/errscope"}, library: true},
 	{name: "app", folders: []string{"app"},
 		imports: []string{"ports", "core", "textfile", "tuplecodec", "retrylog", "safelog", "diskspace", "errscope"},
+		library: true, api: true},
+	{name: "table", folders: []string{"app/table"}, imports: []string{"ports", "app", "errscope", "tableformat"},
 		library: true, api: true},
 	{name: "query", folders: []string{"app/query"}, imports: []string{"ports", "core", "app", "errscope"},
 		library: true, api: true},
@@ -165,7 +168,8 @@ var layers = []layer{
 
 var belowRoot = []string{
 	"ports", "core", "app", "query", "clock", "dial", "wire", "grpc", "pd", "prometheus", "otel", "debug",
-	"sim", "sim with client", "sim/serve", "sim/control", "sim/view", "textfile", "tuplecodec", "safelog",
+	"sim", "sim with client", "sim/serve", "sim/control", "sim/view", "textfile", "tuplecodec", "safelog", "table",
+	"tableformat",
 }
 
 // simParts lists the layers that make up the simulated cluster.

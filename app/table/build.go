@@ -1,0 +1,227 @@
+package table
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/tuple"
+	"github.com/tikvx/tikvx/internal/tableformat"
+)
+
+const (
+	// pollInterval is the longest time for which a waiting build does not read PD's clock, which can jump.
+	pollInterval = 5 * time.Second
+	// clockLag is added to the wait, because PD's timestamps lag slightly behind its clock.
+	clockLag = 100 * time.Millisecond
+)
+
+// BuildOptions configures [Table.Build].
+type BuildOptions struct {
+	// Repair also corrects the ready indexes, after writes that have bypassed the package. They stay readable, and need no
+	// wait. Each call with Repair starts from the first entry; a call without it continues an interrupted repair.
+	Repair bool
+	// OnProgress, if not nil, is called on Build's goroutine after each batch, and every five seconds during the wait. By
+	// its first call, the wait has begun for all new indexes.
+	OnProgress func(Progress)
+}
+
+// Progress describes the build of one index.
+type Progress struct {
+	// Index is the index's space.
+	Index tuple.Space
+	// Wait is the time that remains until the first batch, or 0 after the wait.
+	Wait time.Duration
+	// Examined counts the entries and records that this call of Build has examined for the index.
+	Examined int
+}
+
+// Build makes all declared indexes ready, while other processes read and write the table. Call it after each deployment
+// has ended, and never when a process starts: from the start of Build, programs that lack one of these indexes fail to
+// write with [ErrOutdated]. If all indexes are ready, it only reads the catalog.
+//
+// A new index takes a minute, in which earlier transactions end, and then one transaction for every 128 records. After
+// an error, a timeout or a crash, call Build again, in any process: it continues where it has stopped. Several calls
+// can run at once, but are no faster than one.
+//
+// Build fails with [app.ErrKeyExists] while a unique index has a duplicate. The Key of the [app.Error] is the index's
+// key, and its Value the key of one of the two records. If a record cannot be decoded or indexed, Key is that record's
+// key. Build fails with [ErrNotReady] if an index is dropped meanwhile. It fails with [app.ErrMisuse] if it finds other
+// data in an index's space, and never deletes such data.
+func (t *Table[R]) Build(ctx context.Context, db *app.Client, opts BuildOptions) error {
+	err := t.update(ctx, db, func(ctx context.Context, tx *app.Txn) error { return t.list(ctx, tx, opts.Repair) })
+	for examined := map[tuple.Space]int{}; err == nil; {
+		var step []Progress
+		err = t.update(ctx, db, func(ctx context.Context, tx *app.Txn) (err error) {
+			step, err = t.advance(ctx, db, tx)
+			return err
+		})
+		if err != nil || len(step) == 0 {
+			break
+		}
+		wait := pollInterval
+		for _, p := range step {
+			examined[p.Index] += p.Examined
+			p.Examined, wait = examined[p.Index], min(wait, p.Wait)
+			if opts.OnProgress != nil {
+				opts.OnProgress(p)
+			}
+		}
+		if wait > 0 {
+			select { // the next transaction reports a cancellation or a closed client
+			case <-time.After(wait):
+			case <-ctx.Done():
+			case <-db.Done():
+			}
+		}
+	}
+	return t.explainDuplicate(err)
+}
+
+// explainDuplicate names the index and the remedy in the [app.ErrKeyExists] of a batch.
+func (t *Table[R]) explainDuplicate(err error) error {
+	var e *app.Error
+	if !errors.As(err, &e) {
+		return err
+	}
+	for i := 0; e.Code == app.ErrKeyExists && i < len(t.indexes); i++ {
+		if ix := t.indexes[i]; ix.has(e.Key) {
+			e.Op, e.Text = "table", "two records have the same key in the unique index "+ix.name+
+				"; change the record whose key is Error.Value, and call Build again"
+		}
+	}
+	return err
+}
+
+// list lists all declared indexes in the catalog, and none as optional. For a repair it resets the positions.
+func (t *Table[R]) list(ctx context.Context, tx *app.Txn, repair bool) error {
+	c, positions, err := t.readCatalog(ctx, tx, t.positionKeys()...)
+	if err != nil {
+		return err
+	}
+	if err := t.admit(ctx, tx, c); err != nil {
+		return err
+	}
+	for _, ix := range t.indexes {
+		state := ix.stateIn(c)
+		switch {
+		case state == "":
+			state = tableformat.Building
+			if _, err = t.checkSpace(ctx, tx, ix); err == nil {
+				err = tx.Delete(ix.prefix) // even a missing position, so as to conflict with a batch of an earlier build
+			}
+		case repair && !c.absent:
+			var at tableformat.Position
+			if at, err = t.position(ix, positions); err == nil && (state == tableformat.Ready || at.After != nil) {
+				err = tx.Put(ix.prefix, tableformat.Encode(tableformat.Position{After: ix.prefix}))
+			}
+		}
+		if err != nil {
+			return err
+		}
+		ix.setState(c, state)
+	}
+	return t.saveCatalog(ctx, tx, c)
+}
+
+// advance makes one step of a build. It starts the wait of each new index, and runs a batch for the first index that
+// need not wait. It returns the progress of that batch, or else of all waiting indexes, or nothing if all are done.
+func (t *Table[R]) advance(ctx context.Context, db *app.Client, tx *app.Txn) ([]Progress, error) {
+	c, positions, err := t.readCatalog(ctx, tx, t.positionKeys()...)
+	if err != nil {
+		return nil, err
+	}
+	var waiting []Progress
+	var next Index[R]
+	var after []byte
+	for _, ix := range t.indexes {
+		if ix.stateIn(c) == "" || c.absent {
+			return nil, ix.notReady()
+		}
+		at, err := t.position(ix, positions)
+		if err == nil && at.After == nil && ix.stateIn(c) == tableformat.Building {
+			var wait time.Duration
+			if wait, err = ix.remainingWait(tx, at); wait > 0 {
+				waiting = append(waiting, Progress{Index: ix.space, Wait: wait})
+			} else {
+				at.After = ix.prefix
+			}
+		}
+		if err != nil {
+			return nil, err
+		}
+		if after == nil {
+			next, after = ix, at.After
+		}
+	}
+	if after == nil {
+		return waiting, nil
+	}
+	// The snapshot keeps the batch's reads out of the validation that a client's default of Serializable adds, in which
+	// busy records would make every attempt fail.
+	b, err := t.compare(ctx, db.SnapshotAt(tx.StartTS()), next, after)
+	if err != nil {
+		return nil, err
+	}
+	return []Progress{{Index: next.space, Examined: b.examined}}, t.mend(ctx, tx, c, next, b)
+}
+
+// remainingWait returns how long transactions that have missed the index's listing can still commit. It starts the wait
+// if necessary, and again if the position was restored from a cluster whose clock is ahead.
+func (ix Index[R]) remainingWait(tx *app.Txn, at tableformat.Position) (_ time.Duration, err error) {
+	now := tx.StartTS()
+	if at.Since == 0 || at.Since > now {
+		at.Since = now
+		err = tx.Put(ix.prefix, tableformat.Encode(at))
+	}
+	if left := tableformat.MaxAge - now.Time().Sub(at.Since.Time()); left >= 0 {
+		return left + clockLag, err
+	}
+	return 0, err
+}
+
+// mend corrects the entries of a batch, and stores the position, on which concurrent builds conflict. It writes no
+// entry that is right, so it conflicts with a busy record at most once. The last batch mends nothing, so that its write
+// of the much-read catalog fits a fast commit.
+func (t *Table[R]) mend(ctx context.Context, tx *app.Txn, c *catalog, ix Index[R], b batch) error {
+	for _, entry := range b.stray {
+		if !t.records.has(entry.Value) {
+			return ix.otherData(entry.Key)
+		}
+	}
+	if err := deleteEntries(tx, b.stray); err != nil {
+		return err
+	}
+	if err := ix.addEntries(tx, b.missing); err != nil {
+		return err
+	}
+	if b.last != nil {
+		return tx.Put(ix.prefix, tableformat.Encode(tableformat.Position{After: b.last}))
+	}
+	if err := tx.Delete(ix.prefix); err != nil {
+		return err
+	}
+	ix.setState(c, tableformat.Ready)
+	return t.saveCatalog(ctx, tx, c)
+}
+
+func (t *Table[R]) positionKeys() (keys [][]byte) {
+	for _, ix := range t.indexes {
+		keys = append(keys, ix.prefix)
+	}
+	return keys
+}
+
+// position returns an index's position among pairs. It is zero if none is stored.
+func (t *Table[R]) position(ix Index[R], pairs app.Pairs) (none tableformat.Position, _ error) {
+	value := valueOf(pairs, ix.prefix)
+	if value == nil {
+		return none, nil
+	}
+	at, ok := tableformat.ParsePosition(value)
+	if !ok || at.After != nil && !ix.space.Range().Contains(at.After) && !t.records.space.Range().Contains(at.After) {
+		return none, ix.unreadable(value)
+	}
+	return at, nil
+}

@@ -1,0 +1,173 @@
+package table
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/internal/tableformat"
+)
+
+// catalog is a table's catalog, as one call sees it.
+type catalog struct {
+	tableformat.Catalog
+	// absent is set if none is stored. firstRecord is then the first key of the records' space with its value, if any.
+	absent      bool
+	firstRecord []app.KV
+	// changed is set if the call must store the catalog.
+	changed bool
+}
+
+// readCatalog reads the catalog together with other keys. If none is stored, it returns one with the declared indexes.
+// They are ready unless records exist, which other code has then written.
+func (t *Table[R]) readCatalog(ctx context.Context, r app.Reader, keys ...[]byte) (*catalog, app.Pairs, error) {
+	pairs, err := r.BatchGet(ctx, append(slices.Clip(keys), t.records.prefix))
+	if err != nil {
+		return nil, nil, err
+	}
+	if value := valueOf(pairs, t.records.prefix); value != nil {
+		stored, ok := tableformat.ParseCatalog(value)
+		if !ok {
+			return nil, nil, t.records.unreadable(value)
+		}
+		return &catalog{Catalog: stored}, pairs, nil
+	}
+	c := &catalog{absent: true, changed: true}
+	if c.firstRecord, err = collect(ctx, r, app.Within(t.records.space.Range()), app.Limit(1)); err != nil {
+		return nil, nil, err
+	}
+	state := tableformat.Ready
+	if len(c.firstRecord) > 0 {
+		state = tableformat.Building
+	}
+	c.Indexes = map[string]tableformat.Listing{}
+	for _, ix := range t.indexes {
+		c.Indexes[ix.name] = tableformat.Listing{State: state, Unique: ix.unique, Optional: ix.later}
+	}
+	return c, pairs, nil
+}
+
+// unreadable returns the error for a value at the space's own key that this version cannot parse.
+func (ix Index[R]) unreadable(value []byte) error {
+	if tableformat.IsObject(value) {
+		return ix.laterFormat()
+	}
+	return ix.otherData(ix.prefix)
+}
+
+// stateIn returns the index's state, or "" unless the catalog lists the index as it is declared.
+func (ix Index[R]) stateIn(c *catalog) string {
+	if l := c.Indexes[ix.name]; l.Unique == ix.unique {
+		return l.State
+	}
+	return ""
+}
+
+// setState lists the index in a state, and not as optional.
+func (ix Index[R]) setState(c *catalog, state string) {
+	l := tableformat.Listing{State: state, Unique: ix.unique}
+	c.changed = c.changed || c.Indexes[ix.name] != l
+	c.Indexes[ix.name] = l
+}
+
+// undeclared returns the sorted names of the listings that match no declared index.
+func (t *Table[R]) undeclared(c *catalog) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(c.Indexes)), func(name string) bool {
+		return slices.ContainsFunc(t.indexes, func(ix Index[R]) bool { return ix.name == name && ix.stateIn(c) != "" })
+	})
+}
+
+// admit decides whether this program may write the table. It removes the undeclared listings that are optional, and
+// fails at any other.
+func (t *Table[R]) admit(ctx context.Context, tx *app.Txn, c *catalog) error {
+	if c.absent {
+		return t.create(ctx, tx, c)
+	}
+	for _, name := range t.undeclared(c) {
+		if l := c.Indexes[name]; !l.Optional {
+			return fmt.Errorf("%w: the table %s has the %s index %s; deploy code that declares it, "+
+				`or drop it with DropUndeclared or "tikvx table --drop"`, ErrOutdated, t.records.name, l.Kind(), name)
+		}
+		delete(c.Indexes, name)
+		c.changed = true
+	}
+	return nil
+}
+
+// create checks the spaces of a table that has no catalog yet. An index needs a build if records exist, and also if
+// entries have outlived the deletion of the records' space.
+func (t *Table[R]) create(ctx context.Context, tx *app.Txn, c *catalog) error {
+	for _, kv := range c.firstRecord {
+		if record, err := t.decode(kv.Value); err != nil || !bytes.Equal(t.records.key(record), kv.Key) {
+			return t.records.otherData(kv.Key)
+		}
+	}
+	for _, ix := range t.indexes {
+		used, err := t.checkSpace(ctx, tx, ix)
+		if err == nil && (used || len(c.firstRecord) > 0) {
+			c.Indexes[ix.name] = tableformat.Listing{State: tableformat.Building, Unique: ix.unique, Optional: ix.later}
+			err = tx.Delete(ix.prefix)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkSpace reports whether an index's space has keys. It fails if the space begins with other data than a position
+// and entries of this table.
+func (t *Table[R]) checkSpace(ctx context.Context, r app.Reader, ix Index[R]) (used bool, _ error) {
+	found, err := collect(ctx, r, app.Within(ix.space.Range()), app.Limit(2))
+	for _, kv := range found {
+		ours := t.records.has(kv.Value)
+		if !ix.has(kv.Key) {
+			_, ours = tableformat.ParsePosition(kv.Value)
+		}
+		if !ours {
+			return true, ix.otherData(kv.Key)
+		}
+	}
+	return len(found) > 0, err
+}
+
+// saveCatalog stores the catalog if it has changed.
+func (t *Table[R]) saveCatalog(ctx context.Context, tx *app.Txn, c *catalog) error {
+	if !c.changed {
+		return nil
+	}
+	if err := lock(ctx, tx, t.records.prefix); err != nil {
+		return err
+	}
+	return tx.Put(t.records.prefix, tableformat.Encode(c.Catalog))
+}
+
+// DropUndeclared drops the indexes that the stored table has and t does not declare, so that this program can write the
+// table. Call it to roll back to a release that lacks an index, or before you deploy a release that removes one.
+//
+// Reads through a dropped index fail with [ErrNotReady], and so does its build. A unique index no longer prevents
+// duplicates. The entries stay: delete their space a minute later or more, or keep it for a later [Table.Build].
+func (t *Table[R]) DropUndeclared(ctx context.Context, db *app.Client) error {
+	return t.update(ctx, db, func(ctx context.Context, tx *app.Txn) error {
+		c, _, err := t.readCatalog(ctx, tx)
+		if err != nil || c.absent {
+			return err
+		}
+		for _, name := range t.undeclared(c) {
+			delete(c.Indexes, name)
+			c.changed = true
+		}
+		return t.saveCatalog(ctx, tx, c)
+	})
+}
+
+// update runs one of the package's own transactions.
+func (t *Table[R]) update(ctx context.Context, db *app.Client, f func(context.Context, *app.Txn) error) error {
+	if err := t.checkCall(ctx, "client", db == nil); err != nil {
+		return err
+	}
+	return db.Update(ctx, f, app.CommitWithin(tableformat.MaxAge))
+}

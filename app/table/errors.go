@@ -1,0 +1,91 @@
+package table
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/tuple"
+	"github.com/tikvx/tikvx/internal/errscope"
+)
+
+// The errors of this package, for use with errors.Is. Other errors are those of package app. Their texts contain the
+// names of spaces, but no other keys, and no values.
+var (
+	// ErrNotReady means that an index has not been built yet, or was dropped. Call [Table.Build].
+	ErrNotReady = errscope.New("tikvx: table: index not ready")
+	// ErrOutdated means that the stored table has an index that the program does not declare, so the program may not
+	// write it; see [Table.DropUndeclared]. It also means that a later version of tikvx has extended the stored format.
+	ErrOutdated = errscope.New("tikvx: table: outdated program")
+	// ErrCorrupt means that an index entry does not match the records, or that a record cannot be decoded. An [app.Error]
+	// wraps it and any error of the decoder, and its field Key has the key of the entry or record.
+	ErrCorrupt = errscope.New("tikvx: table: corrupt data")
+	// ErrCursor means that the cursor of a [Query] is malformed, or belongs to another table or index.
+	ErrCursor = errscope.New("tikvx: table: invalid cursor")
+)
+
+// Taken reports whether err is an [app.ErrKeyExists] for a key of the space. Pass the space of a unique index to learn
+// whether that index has a duplicate, or the table's space to learn whether [Table.Insert] has found a record.
+func Taken(err error, space tuple.Space) bool {
+	var e *app.Error
+	return errors.As(err, &e) && e.Code == app.ErrKeyExists && space.Range().Contains(e.Key)
+}
+
+func newError(code app.Code, key []byte, format string, args ...any) *app.Error {
+	text := fmt.Sprintf(format, args...)
+	return &app.Error{Code: code, Op: "table", Outcome: app.Aborted, Key: bytes.Clone(key), Text: text}
+}
+
+// misuse returns the error for an invalid argument.
+func misuse(argument, format string, args ...any) *app.Error {
+	e := newError(app.ErrMisuse, nil, format, args...)
+	e.Argument = argument
+	return e
+}
+
+// checkCall checks the arguments that every call has. argument names the reader, the transaction or the client.
+func (t *Table[R]) checkCall(ctx context.Context, argument string, isNil bool) error {
+	switch {
+	case t == nil || t.records.key == nil:
+		return misuse("table", "it is the zero value; declare one with New")
+	case ctx == nil:
+		return misuse("context", "must not be nil")
+	case isNil:
+		return misuse(argument, "must not be nil")
+	}
+	return nil
+}
+
+// unencodable returns the error for a record that the codec rejects. The codec's text may contain values.
+func unencodable(cause error) error {
+	e := misuse("record", "the codec cannot encode it and decode it again (%T); Error.Err has the reason", cause)
+	e.Err = cause
+	return e
+}
+
+func (t *Table[R]) undecodable(key []byte, cause error) error {
+	e := newError(app.ErrAssertion, key, "a record of %s cannot be decoded (%T); correct the codec, or delete Error.Key "+
+		"with Txn.Delete and call Build with Repair", t.records.name, cause)
+	e.Err = errors.Join(ErrCorrupt, cause)
+	return e
+}
+
+func (ix Index[R]) corrupt(entry []byte) error {
+	e := newError(app.ErrAssertion, entry, "the index %s does not match the records; call Build with Repair", ix.name)
+	e.Err = ErrCorrupt
+	return e
+}
+
+func (ix Index[R]) notReady() error {
+	return fmt.Errorf("%w: %s has not been built, or was dropped; call Build, and let it finish", ErrNotReady, ix.name)
+}
+
+func (ix Index[R]) otherData(key []byte) error {
+	return newError(app.ErrMisuse, key, "the space %s holds other data, at Error.Key; choose an unused space", ix.name)
+}
+
+func (ix Index[R]) laterFormat() error {
+	return fmt.Errorf("%w: %s is stored in an unknown format; upgrade tikvx", ErrOutdated, ix.name)
+}

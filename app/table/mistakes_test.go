@@ -1,0 +1,82 @@
+package table_test
+
+import (
+	"encoding/json"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// mistake is a planted bug: it replaces old by new in a file. The named search must then find a wrong index.
+type mistake struct{ name, search, file, old, new string }
+
+var mistakes = []mistake{
+	{"no bound", "OldWriter", "write.go", "CommitWithin(tableformat.MaxAge)", "CommitWithin(100 * tableformat.MaxAge)"},
+	{"no wait", "OldWriter", "build.go", "left >= 0 {", "left >= time.Hour {"},
+	{"half the wait", "OldWriter", "build.go", "left := tableformat.MaxAge -", "left := tableformat.MaxAge/2 -"},
+	{"old writer accepted", "RefusedWriter", "catalog.go", "!l.Optional {", "!l.Optional {\ncontinue\n} else if false {"},
+	{"no step 4 of Build", "LockingOldWriter", "build.go", "deleteEntries(tx, b.stray)", "deleteEntries(tx, nil)"},
+	{
+		"a duplicate's entry deleted", "Duplicates", "write.go",
+		"err = tx.Put(keys[i], owner)", "err = tx.Delete(keys[i])",
+	},
+	{"that entry not written back", "Duplicates", "write.go", "err = tx.Put(keys[i], owner)", "err = nil"},
+	{
+		"a missing entry not deleted", "NewWriter", "write.go", "	if err := deleteEntries(tx, removed)",
+		`removed = slices.DeleteFunc(removed, func(e app.KV) bool { found, _ := tx.Exists(ctx, e.Key); return !found })
+		if err := deleteEntries(tx, removed)`,
+	},
+	{"Put for Insert", "FirstWrites", "write.go", "add = tx.Insert", "add = tx.Put"},
+	{"reading while building", "Reader", "read.go", "ix.stateIn(c) != tableformat.Ready", `ix.stateIn(c) == ""`},
+	{"a first write without the catalog", "FirstWrites", "catalog.go", "absent: true, changed: true", "absent: true"},
+	{"an old position kept", "DropAndBuildAgain", "build.go", "err = tx.Delete(ix.prefix) //", "err = nil //"},
+	{
+		"an optional listing kept", "OptionalIndex", "catalog.go",
+		"l.Kind(), name)\n\t\t}\n\t\tdelete(c.Indexes, name)", "l.Kind(), name)\n}",
+	},
+	{"records not locked", "Advance", "write.go", "lock(ctx, tx, keys...)", "lock(ctx, tx)"},
+	{"the catalog not locked", "Advance", "catalog.go", "lock(ctx, tx, t.records.prefix)", "lock(ctx, tx)"},
+	{"a duplicate's entry not locked", "Advance", "write.go", "if written || tx.IsPessimistic() {", "if written {"},
+	{
+		"an inserted entry not locked", "PassingDuplicate", "write.go",
+		"if written || tx.IsPessimistic() {", "if _ = written; tx.IsPessimistic() {",
+	},
+}
+
+// With -protocols, each mistake is compiled into a copy of these tests, through an overlay. Otherwise the test only
+// checks that the mistakes still apply.
+func TestSearchesFindPlantedMistakes(t *testing.T) {
+	for _, m := range mistakes {
+		t.Run(m.name, func(t *testing.T) {
+			source, err := os.ReadFile(m.file)
+			require.NoError(t, err)
+			text := strings.ReplaceAll(string(source), "\r\n", "\n")
+			require.Equal(t, 1, strings.Count(text, m.old))
+			if *protocols {
+				require.Contains(t, m.searchIn(t, strings.Replace(text, m.old, m.new, 1)), "wrong index")
+			}
+		})
+	}
+}
+
+// searchIn returns the output of the mistake's search, which must fail, with source in place of its file.
+func (m mistake) searchIn(t *testing.T, source string) string {
+	dir := t.TempDir()
+	planted, overlay, binary := filepath.Join(dir, m.file), filepath.Join(dir, "overlay"), filepath.Join(dir, "test.exe")
+	replacements, err := json.Marshal(map[string]any{"Replace": map[string]string{m.file: planted}})
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(overlay, replacements, 0o600))
+	require.NoError(t, os.WriteFile(planted, []byte(source), 0o600))
+	out, err := exec.Command("go", "test", "-c", "-vet=off", "-overlay", overlay, "-o", binary).CombinedOutput()
+	require.NoError(t, err, "%s", out)
+
+	search := exec.Command(binary, "-test.run", "^TestSearch"+m.search+"$")
+	search.Dir, search.Env = dir, append(os.Environ(), "TMPDIR="+dir) // it writes a transcript and a picture
+	out, err = search.CombinedOutput()
+	require.Error(t, err, "the search has passed")
+	return string(out)
+}

@@ -1,0 +1,189 @@
+package table
+
+import (
+	"bytes"
+	"context"
+	"encoding/base64"
+	"fmt"
+	"math"
+
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/internal/tableformat"
+)
+
+// Get returns the record that has the given key, or [app.ErrNotFound]. The key is one of the table, which takes one
+// round trip, or of a unique index, which takes two. Any other key causes [app.ErrMisuse].
+//
+// A read through an index fails with [ErrNotReady] unless the index is ready, and with [ErrCorrupt] if an entry that it
+// finds does not match its record.
+func (t *Table[R]) Get(ctx context.Context, r app.Reader, key []byte) (none R, _ error) {
+	if err := t.checkCall(ctx, "reader", r == nil); err != nil {
+		return none, err
+	}
+	if t.records.has(key) {
+		value, err := r.Get(ctx, key)
+		if err != nil {
+			return none, err
+		}
+		return t.load(key, value)
+	}
+	for _, ix := range t.indexes {
+		if ix.unique && ix.has(key) {
+			return t.getUnique(ctx, r, ix, key)
+		}
+	}
+	return none, misuse("key", "it belongs neither to %s nor to a unique index of that table; "+
+		"read a sorted index with Page", t.records.name)
+}
+
+func (t *Table[R]) getUnique(ctx context.Context, r app.Reader, ix Index[R], key []byte) (none R, _ error) {
+	pairs, err := t.readReady(ctx, r, ix, key)
+	if err != nil {
+		return none, err
+	}
+	entry := app.KV{Key: key}
+	if entry.Value, err = pairs.Get(key); err != nil {
+		return none, err
+	}
+	if pairs, err = r.BatchGet(ctx, t.targets(entry)); err != nil {
+		return none, err
+	}
+	return t.follow(ix, entry, pairs)
+}
+
+// Query selects a page of records.
+type Query struct {
+	// Range is a range of the table's space, or of the space of one index. The records have the order of its keys.
+	Range app.KeyRange
+	// Reverse reads the range from its end to its start.
+	Reverse bool
+	// Limit is the maximum number of records in the page. It must be positive.
+	Limit int
+	// Cursor is empty for the first page, and otherwise the cursor that [Table.Page] has returned with the previous page.
+	// It only narrows Range, so it may come from an untrusted caller.
+	Cursor string
+}
+
+// Page returns a page of records, and the cursor of the next page, which is empty after the last page. A page of an
+// index takes two round trips, and can fail as described for [Table.Get].
+//
+// The cursor is safe in a URL, and does not expire. It is not secret: it contains the whole key of the page's last
+// record or entry. If pages are read from different snapshots, a record whose key changes can appear twice or never.
+func (t *Table[R]) Page(ctx context.Context, r app.Reader, q Query) (records []R, next string, err error) {
+	if err := t.checkCall(ctx, "reader", r == nil); err != nil {
+		return nil, "", err
+	}
+	ix, opts, err := t.plan(q)
+	if err != nil {
+		return nil, "", err
+	}
+	found, err := collect(ctx, r, opts...)
+	if err != nil {
+		return nil, "", err
+	}
+	if len(found) > q.Limit {
+		found = found[:q.Limit]
+		next = base64.RawURLEncoding.EncodeToString(found[q.Limit-1].Key)
+	}
+	read := func(kv app.KV) (R, error) { return t.load(kv.Key, kv.Value) }
+	if ix.name != t.records.name {
+		pairs, err := t.readReady(ctx, r, ix, t.targets(found...)...)
+		if err != nil {
+			return nil, "", err
+		}
+		read = func(entry app.KV) (R, error) { return t.follow(ix, entry, pairs) }
+	}
+	records = make([]R, len(found))
+	for i, kv := range found {
+		if records[i], err = read(kv); err != nil {
+			return nil, "", err
+		}
+	}
+	return records, next, nil
+}
+
+// plan returns the index that a query selects, which can be the primary index, and the options of its scan. The scan
+// reads one pair more than the page has, which shows whether another page follows.
+func (t *Table[R]) plan(q Query) (Index[R], []app.ScanOption, error) {
+	ix := t.records
+	for _, other := range t.indexes {
+		if other.space.Range().Contains(q.Range.Start) {
+			ix = other
+		}
+	}
+	all := ix.space.Range()
+	cursor, err := base64.RawURLEncoding.Strict().DecodeString(q.Cursor)
+	switch {
+	case !all.Contains(q.Range.Start) || len(q.Range.End) == 0 || bytes.Compare(q.Range.End, all.End) > 0:
+		return ix, nil, misuse("range", "it lies neither within %s nor within one index of that table", t.records.name)
+	case q.Limit <= 0:
+		return ix, nil, misuse("limit", "must be positive")
+	case q.Cursor != "" && (err != nil || !ix.has(cursor) || len(cursor) > math.MaxUint16):
+		return ix, nil, fmt.Errorf("%w: it does not come from a page of %s", ErrCursor, ix.name)
+	}
+	opts := []app.ScanOption{app.Within(q.Range), app.After(ix.prefix), app.Limit(min(q.Limit, math.MaxInt-1) + 1)}
+	if q.Reverse {
+		return ix, append(opts, app.Reverse(), app.Before(cursor)), nil
+	}
+	return ix, append(opts, app.After(cursor)), nil
+}
+
+// readReady reads keys, and fails unless the index is ready in the same snapshot.
+func (t *Table[R]) readReady(ctx context.Context, r app.Reader, ix Index[R], keys ...[]byte) (app.Pairs, error) {
+	c, pairs, err := t.readCatalog(ctx, r, keys...)
+	if err == nil && ix.stateIn(c) != tableformat.Ready {
+		return nil, ix.notReady()
+	}
+	return pairs, err
+}
+
+// targets returns the keys of the records to which entries lead. It omits values that are no keys of the table.
+func (t *Table[R]) targets(entries ...app.KV) (keys [][]byte) {
+	for _, entry := range entries {
+		if t.records.has(entry.Value) {
+			keys = append(keys, entry.Value)
+		}
+	}
+	return keys
+}
+
+// follow returns the record among pairs to which an entry leads. It fails unless that record has this entry.
+func (t *Table[R]) follow(ix Index[R], entry app.KV, pairs app.Pairs) (none R, _ error) {
+	record, matches, err := t.match(ix, entry, pairs)
+	if err == nil && !matches {
+		return none, ix.corrupt(entry.Key)
+	}
+	return record, err
+}
+
+// match is like follow, but fails only for a record that cannot be decoded.
+func (t *Table[R]) match(ix Index[R], entry app.KV, pairs app.Pairs) (record R, matches bool, err error) {
+	value := valueOf(pairs, entry.Value)
+	if value == nil || !t.records.has(entry.Value) {
+		return record, false, nil
+	}
+	if record, err = t.load(entry.Value, value); err != nil {
+		return record, false, err
+	}
+	want, _ := t.entry(ix, entry.Value, record) // a record that cannot be indexed has no entry
+	return record, bytes.Equal(want, entry.Key), nil
+}
+
+// valueOf returns nil only if the key does not exist.
+func valueOf(pairs app.Pairs, key []byte) []byte {
+	value, err := pairs.Get(key)
+	if err == nil && value == nil {
+		return []byte{}
+	}
+	return value
+}
+
+func collect(ctx context.Context, r app.Reader, opts ...app.ScanOption) (found []app.KV, _ error) {
+	for kv, err := range r.Scan(ctx, opts...) {
+		if err != nil {
+			return nil, err
+		}
+		found = append(found, kv)
+	}
+	return found, nil
+}

@@ -1,0 +1,111 @@
+package table_test
+
+import (
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/table"
+	"github.com/tikvx/tikvx/app/tuple"
+)
+
+func TestBadReads(t *testing.T) {
+	cursorOf := base64.RawURLEncoding.EncodeToString
+	run(t, func(w world) {
+		w.do(put(withCity, rec{ID: "1", City: "a"}))
+		s, all := w.snapshot(), cities.Range()
+		for want, queries := range map[error][]table.Query{
+			app.ErrMisuse: {
+				{Limit: 1}, {Range: emails.Range(), Limit: 1}, {Range: all}, {Range: all, Limit: -1},
+				{Range: app.KeyRange{Start: all.Start}, Limit: 1},
+				{Range: app.KeyRange{Start: all.Start, End: ids.Key("")}, Limit: 1},
+				{Range: app.KeyRange{Start: cities.Key("b"), End: cities.Key("a")}, Limit: 1},
+			},
+			table.ErrCursor: {
+				{Range: all, Limit: 1, Cursor: "not a cursor!"}, {Range: all, Limit: 1, Cursor: "AAAA"},
+				{Range: all, Limit: 1, Cursor: "\n"}, {Range: all, Limit: 1, Cursor: cursorOf(ids.Key("1"))},
+				{Range: all, Limit: 1, Cursor: cursorOf(cities.Key(strings.Repeat("x", 1<<20)))},
+			},
+		} {
+			for i, q := range queries {
+				_, _, err := withCity.Page(w.ctx, s, q)
+				require.ErrorIs(w, err, want, i)
+			}
+		}
+		for _, key := range [][]byte{nil, catalogKey, cities.Key("a"), emails.Key("x"), tuple.Space(ids).Range().End} {
+			require.ErrorIs(w, errorOf(withCity.Get(w.ctx, s, key)), app.ErrMisuse)
+		}
+		require.EqualError(w, errorOf(full.Get(w.ctx, s, emails.Key("x"))), `tikvx: table: index not ready: ("email") `+
+			"has not been built, or was dropped; call Build, and let it finish")
+	})
+}
+
+// A range can move between two pages, as one of the last hour does, and so leave the cursor behind.
+func TestCursorOutsideTheRangeOnlyNarrowsIt(t *testing.T) {
+	run(t, func(w world) {
+		w.do(put(withCity, rec{ID: "1", City: "a"}, rec{ID: "2", City: "b"}, rec{ID: "3", City: "c"}))
+		_, next, err := withCity.Page(w.ctx, w.snapshot(), table.Query{Range: cities.Range(), Limit: 1})
+		w.NoErr(err)
+		q := table.Query{Range: cities.Range(tuple.From("c")), Limit: 9, Cursor: next}
+		found, _, err := withCity.Page(w.ctx, w.snapshot(), q)
+		w.NoErr(err)
+		require.Equal(w, []rec{{ID: "3", City: "c"}}, found)
+	})
+}
+
+func TestReadsOfATableWithoutWrites(t *testing.T) {
+	run(t, func(w world) {
+		found, err := w.inCity(full, "a")
+		w.NoErr(errors.Join(err, w.check(full), bare.DropUndeclared(w.ctx, w.db)))
+		require.Equal(w, []rec{}, found)
+		require.Equal(w, app.ErrNotFound, errorOf(full.Get(w.ctx, w.snapshot(), emails.Key("x"))))
+		require.Empty(w, w.data())
+	})
+}
+
+func TestDamageIsFoundAndRepaired(t *testing.T) {
+	entry := tuple.Of2[string, string](cities).Key("a", "1")
+	for _, c := range []struct {
+		damage txnFunc
+		// read is the error of a page, and wrong the entry that Check names.
+		read  error
+		wrong []byte
+	}{
+		{bypass(ids.Key("1"), ""), table.ErrCorrupt, entry},
+		{bypass(ids.Key("1"), `{"ID":"1","City":"b"}`), table.ErrCorrupt, entry},
+		{bypass(entry, string(ids.Key("2"))), table.ErrCorrupt, entry},
+		{bypass(entry, ""), nil, entry},
+		{bypass(emails.Key("y"), string(ids.Key("1"))), nil, emails.Key("y")},
+	} {
+		run(t, func(w world) {
+			w.do(put(full, rec{ID: "1", City: "a", Email: "x"}, rec{ID: "2", City: "a"}), c.damage)
+			require.ErrorIs(w, errorOf(w.inCity(full, "a")), c.read)
+			require.ErrorIs(w, w.check(full), table.ErrCorrupt)
+			require.Equal(w, c.wrong, w.keyOf(w.check(full)))
+			require.Error(w, errorOf(full.Get(w.ctx, w.snapshot(), emails.Key("y"))))
+			w.NoErr(errors.Join(w.repair(full), w.check(full), exact(w.data())))
+		})
+	}
+}
+
+func TestUndecodableRecord(t *testing.T) {
+	run(t, func(w world) {
+		w.do(put(withCity, rec{ID: "1", City: "a"}), bypass(ids.Key("1"), `{"N":"secret"}`))
+		for _, err := range []error{
+			errorOf(withCity.Get(w.ctx, w.snapshot(), ids.Key("1"))), errorOf(w.inCity(withCity, "a")), w.check(withCity),
+			w.repair(withCity), w.refuses(table.ErrCorrupt, del(withCity, "1")),
+		} {
+			require.ErrorIs(w, err, table.ErrCorrupt)
+			require.ErrorAs(w, err, new(*json.UnmarshalTypeError))
+			require.Equal(w, ids.Key("1"), w.keyOf(err))
+			require.NotContains(w, err.Error(), "secret")
+		}
+		w.do(bypass(ids.Key("1"), "")) // as the error advises
+		w.NoErr(errors.Join(w.repair(withCity), w.check(withCity)))
+	})
+}

@@ -1,0 +1,131 @@
+package table
+
+import (
+	"bytes"
+	"encoding/json"
+	"slices"
+
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/tuple"
+	"github.com/tikvx/tikvx/internal/tableformat"
+)
+
+// maxEntrySize is the longest key that TiKV accepts by default in a keyspace. All clients must agree on which entries
+// can exist, so the limit does not follow [app.Limits].
+const maxEntrySize = 7275
+
+// Table declares records of type R and their indexes. Create one with [New]. It is immutable, has neither a client nor
+// a cache, and is safe for concurrent use.
+type Table[R any] struct {
+	// records is the primary index. Its prefix is the key of the catalog.
+	records Index[R]
+	indexes []Index[R]
+	encode  func(R) ([]byte, error)
+	decode  func([]byte) (R, error)
+}
+
+// Index declares a further way to find the records of a table. Create one with [Sorted] or [Unique].
+type Index[R any] struct {
+	space tuple.Space
+	// prefix is the space's own key, which holds the position of a build. name identifies the index in the catalog.
+	prefix        []byte
+	name          string
+	key           func(R) []byte
+	unique, later bool
+}
+
+// New declares a table whose records are stored as JSON. key returns a record's key, which must lie within space.
+//
+// The table owns all keys of its space and of its indexes' spaces. New panics if two of these spaces overlap, or if a
+// space or a function is missing.
+func New[R any](space tuple.Space, key func(R) []byte, indexes ...Index[R]) *Table[R] {
+	all := append([]Index[R]{Unique(space, key)}, indexes...)
+	for i, ix := range all {
+		if ix.prefix == nil || ix.key == nil {
+			panic("table.New: a space or a key function is missing")
+		}
+		for _, other := range all[:i] {
+			if ix.space.Range().Overlaps(other.space.Range()) {
+				panic("table.New: the spaces " + other.name + " and " + ix.name + " overlap")
+			}
+		}
+	}
+	return &Table[R]{
+		records: all[0], indexes: all[1:],
+		encode: func(record R) ([]byte, error) { return json.Marshal(&record) },
+		decode: func(value []byte) (record R, err error) {
+			err = json.Unmarshal(value, &record)
+			return record, err
+		},
+	}
+}
+
+// WithCodec returns a copy of the table that stores its records in another format than JSON. It converts no stored
+// record. It panics if a function is nil.
+func (t *Table[R]) WithCodec(encode func(R) ([]byte, error), decode func([]byte) (R, error)) *Table[R] {
+	if encode == nil || decode == nil {
+		panic("table.WithCodec: a function is missing")
+	}
+	return &Table[R]{records: t.records, indexes: t.indexes, encode: encode, decode: decode}
+}
+
+// Sorted declares an index in which several records can have the same key. Such records follow each other in the order
+// of their own keys, whose elements the index appends to its key.
+//
+// key returns a key of the space, always with the same number of elements, or nil to leave the record out. The result
+// must depend only on the record, and must stay the same in later releases: a new function needs a new space. A record
+// whose entry has a key of more than 7,275 bytes is rejected with [app.ErrTooLarge].
+func Sorted[R any](space tuple.Space, key func(R) []byte) Index[R] {
+	return Index[R]{space: space, prefix: space.Key(), name: tableformat.Name(tuple.Format(space.Key())), key: key}
+}
+
+// Unique is like [Sorted], but no two records can have the same key. A duplicate fails the write call or the commit
+// with [app.ErrKeyExists]; see [Taken]. An index that is added to a table guarantees this once [Table.Build] has ended.
+func Unique[R any](space tuple.Space, key func(R) []byte) Index[R] {
+	ix := Sorted(space, key)
+	ix.unique = true
+	return ix
+}
+
+// Later returns the index, marked as one that an earlier release of the program lacks. The mark can stay for good.
+//
+// It matters if the new release makes a table's very first write, for example for a new tenant during a deployment.
+// Without the mark, the earlier release could not write that table. With it, the earlier release drops the index when
+// it writes, unless [Table.Build] has been called.
+func (ix Index[R]) Later() Index[R] {
+	ix.later = true
+	return ix
+}
+
+// has reports whether key lies in the index's space, and is not the space's own key. No element begins with 0xff.
+func (ix Index[R]) has(key []byte) bool {
+	return len(key) > len(ix.prefix) && bytes.HasPrefix(key, ix.prefix) && key[len(ix.prefix)] != 0xff
+}
+
+// entry returns the key of the entry that the record at key has in an index, or nil if it has none.
+func (t *Table[R]) entry(ix Index[R], key []byte, record R) ([]byte, error) {
+	entry := ix.key(record)
+	switch {
+	case entry == nil:
+		return nil, nil
+	case !ix.has(entry) && (ix.unique || !bytes.Equal(entry, ix.prefix)):
+		return nil, newError(app.ErrMisuse, key, "the function of the index %s must return a key within that space", ix.name)
+	case !ix.unique:
+		entry = slices.Concat(entry, key[len(t.records.prefix):])
+	}
+	if len(entry) > maxEntrySize {
+		e := newError(app.ErrTooLarge, key, "a record's key in the index %s", ix.name)
+		e.Argument, e.Size, e.Limit = "key", len(entry), maxEntrySize
+		return nil, e
+	}
+	return entry, nil
+}
+
+// load decodes a stored record.
+func (t *Table[R]) load(key, value []byte) (none R, _ error) {
+	record, err := t.decode(value)
+	if err != nil {
+		return none, t.undecodable(key, err)
+	}
+	return record, nil
+}

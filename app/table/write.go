@@ -1,0 +1,303 @@
+package table
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/internal/tableformat"
+)
+
+// Put stores records with their index entries, and replaces any records that have the same keys. It reads the old
+// records in one round trip. The records of one call may swap their keys in a unique index.
+//
+// These rules apply to Put, Insert, Update and Delete:
+//   - A call that fails has written nothing, and the transaction can continue.
+//   - The transaction must commit within a minute of its start ([app.CommitWithin]), and cannot be [app.Pipelined].
+//   - In an [app.Pessimistic] transaction, the call locks its records.
+//   - A program that does not declare all indexes of the stored table gets [ErrOutdated].
+//   - A record whose keys change when it is encoded and decoded causes [app.ErrMisuse]. JSON, for example, omits
+//     unexported fields, and replaces text that is not UTF-8.
+func (t *Table[R]) Put(ctx context.Context, tx *app.Txn, records ...R) error {
+	return t.write(ctx, tx, t.keysOf(records), func(i int, _ []byte) (*R, error) { return &records[i], nil })
+}
+
+// Insert is like [Table.Put], but fails with [app.ErrKeyExists] if one of the records exists.
+func (t *Table[R]) Insert(ctx context.Context, tx *app.Txn, records ...R) error {
+	keys := t.keysOf(records)
+	return t.write(ctx, tx, keys, func(i int, stored []byte) (*R, error) {
+		if stored != nil {
+			return nil, newError(app.ErrKeyExists, keys[i], "%s already has a record with this key", t.records.name)
+		}
+		return &records[i], nil
+	})
+}
+
+// Update reads the record that has the given key of the table, lets change modify it, and stores it like [Table.Put].
+// change must not modify the record's key. Update returns [app.ErrNotFound] if the record does not exist, and an error
+// of change as it is.
+func (t *Table[R]) Update(ctx context.Context, tx *app.Txn, key []byte, change func(*R) error) error {
+	if change == nil {
+		return misuse("function", "must not be nil")
+	}
+	return t.write(ctx, tx, [][]byte{key}, func(_ int, stored []byte) (*R, error) {
+		if stored == nil {
+			return nil, app.ErrNotFound
+		}
+		record, err := t.load(key, stored)
+		if err != nil {
+			return nil, err
+		}
+		return &record, change(&record)
+	})
+}
+
+// Delete removes the records that have the given keys of the table, with their index entries. The records need not
+// exist. See [Table.Put] for the rules of writes.
+func (t *Table[R]) Delete(ctx context.Context, tx *app.Txn, keys ...[]byte) error {
+	return t.write(ctx, tx, keys, func(int, []byte) (*R, error) { return nil, nil })
+}
+
+func (t *Table[R]) keysOf(records []R) (keys [][]byte) {
+	for i := 0; i < len(records) && t != nil && t.records.key != nil; i++ { // write rejects the zero Table
+		keys = append(keys, t.records.key(records[i]))
+	}
+	return keys
+}
+
+// successor returns the record that replaces the stored value at the i-th key of a call. nil means none, for both.
+type successor[R any] func(i int, stored []byte) (*R, error)
+
+// write replaces the record at each key by its successor.
+func (t *Table[R]) write(ctx context.Context, tx *app.Txn, keys [][]byte, next successor[R]) error {
+	if err := t.checkCall(ctx, "transaction", tx == nil); err != nil || len(keys) == 0 {
+		return err
+	}
+	if slices.ContainsFunc(keys, func(key []byte) bool { return !t.records.has(key) }) {
+		return misuse("key", "a record's key must lie within the space %s", t.records.name)
+	}
+	var e *app.Error
+	if err := tx.Configure(app.CommitWithin(tableformat.MaxAge)); errors.As(err, &e) && e.Code == app.ErrMisuse {
+		return misuse("transaction", "a Pipelined one cannot write a table; use several ordinary transactions")
+	} else if err != nil {
+		return err
+	}
+	if err := lock(ctx, tx, keys...); err != nil {
+		return err
+	}
+	c, old, err := t.readCatalog(ctx, tx, keys...)
+	if err != nil {
+		return err
+	}
+	return atomically(tx, func() error {
+		if err := t.admit(ctx, tx, c); err != nil {
+			return err
+		}
+		if err := t.saveCatalog(ctx, tx, c); err != nil {
+			return err
+		}
+		moves, err := t.writeRecords(tx, c, keys, old, next)
+		for i := 0; i < len(t.indexes) && err == nil; i++ {
+			err = t.writeEntries(ctx, tx, c, i, moves)
+		}
+		return err
+	})
+}
+
+// move has the entry of the record at key in each declared index, or nil, before and after a call.
+type move struct {
+	key      []byte
+	from, to [][]byte
+}
+
+// writeRecords writes the records of a call, and returns one move for each distinct key.
+func (t *Table[R]) writeRecords(
+	tx *app.Txn, c *catalog, keys [][]byte, old app.Pairs, next successor[R],
+) (moves []*move, _ error) {
+	current := func(key []byte) []byte { // a key can repeat, and the function of Update can write it
+		switch own, err := tx.Written(key); {
+		case err != nil:
+			return valueOf(old, key)
+		case own.Deleted:
+			return nil
+		default:
+			return append([]byte{}, own.Value...)
+		}
+	}
+	byKey := map[string]*move{}
+	for i, key := range keys {
+		record, err := next(i, current(key))
+		if err != nil {
+			return nil, err
+		}
+		m := byKey[string(key)]
+		if m == nil {
+			m = &move{key: key}
+			if m.from, err = t.oldEntries(c, key, current(key)); err != nil {
+				return nil, err
+			}
+			byKey[string(key)], moves = m, append(moves, m)
+		}
+		if m.to, err = t.store(tx, key, record); err != nil {
+			return nil, err
+		}
+	}
+	return moves, nil
+}
+
+// oldEntries returns the entries of a stored record.
+func (t *Table[R]) oldEntries(c *catalog, key, stored []byte) ([][]byte, error) {
+	entries := make([][]byte, len(t.indexes))
+	if stored == nil || len(c.Indexes) == 0 {
+		return entries, nil
+	}
+	record, err := t.load(key, stored)
+	for i := 0; i < len(entries) && err == nil; i++ {
+		entries[i], _ = t.entry(t.indexes[i], key, record) // a record that cannot be indexed has no entry
+	}
+	return entries, err
+}
+
+// store writes or deletes a record, and returns its entries. It rejects a record whose keys would differ once it has
+// been read back, because nothing could then find or delete its entries.
+func (t *Table[R]) store(tx *app.Txn, key []byte, record *R) ([][]byte, error) {
+	entries := make([][]byte, len(t.indexes))
+	if record == nil {
+		return entries, tx.Delete(key)
+	}
+	if !bytes.Equal(t.records.key(*record), key) {
+		return nil, misuse("record", "Update cannot change its key; delete the record, and insert a new one")
+	}
+	value, err := t.encode(*record)
+	if err != nil {
+		return nil, unencodable(err)
+	}
+	decoded, err := t.decode(value)
+	if err != nil {
+		return nil, unencodable(err)
+	}
+	for _, ix := range append([]Index[R]{t.records}, t.indexes...) {
+		if !bytes.Equal(ix.key(*record), ix.key(decoded)) {
+			return nil, misuse("record", "its key in %s changes when it is encoded and decoded; "+
+				"JSON needs exported fields and UTF-8", ix.name)
+		}
+	}
+	for i, ix := range t.indexes {
+		if entries[i], err = t.entry(ix, key, decoded); err != nil {
+			return nil, err
+		}
+	}
+	return entries, tx.Put(key, value)
+}
+
+// writeEntries updates the i-th index, if it is listed. It removes all old entries before it adds the new ones, so that
+// the records of one call can swap unique keys.
+func (t *Table[R]) writeEntries(ctx context.Context, tx *app.Txn, c *catalog, i int, moves []*move) error {
+	ix := t.indexes[i]
+	if ix.stateIn(c) == "" {
+		return nil
+	}
+	var removed, added []app.KV
+	for _, m := range moves {
+		changed := !bytes.Equal(m.from[i], m.to[i])
+		if changed && m.from[i] != nil {
+			removed = append(removed, app.KV{Key: m.from[i], Value: m.key})
+		}
+		if changed && m.to[i] != nil {
+			added = append(added, app.KV{Key: m.to[i], Value: m.key})
+		}
+	}
+	var err error
+	if ix.unique && ix.stateIn(c) == tableformat.Building && len(removed) > 0 {
+		if removed, err = keepOthersEntries(ctx, tx, removed); err != nil {
+			return err
+		}
+	}
+	// Even a missing entry is deleted, so that the transaction conflicts with a batch that is adding it.
+	if err := deleteEntries(tx, removed); err != nil {
+		return err
+	}
+	return ix.addEntries(tx, added)
+}
+
+// keepOthersEntries returns those of the entries that are missing, or lead to the given records. Until a unique index
+// is ready, an entry can belong to another record with the same key. Such an entry is written back unchanged, so that
+// the transaction conflicts with a batch that gives it to the old record.
+func keepOthersEntries(ctx context.Context, tx *app.Txn, entries []app.KV) (own []app.KV, _ error) {
+	keys := keysIn(entries)
+	// An optimistic commit does not write a key that the transaction has inserted and then deleted, unless it is locked.
+	written := slices.ContainsFunc(keys, func(key []byte) bool { _, err := tx.Written(key); return err == nil })
+	if written || tx.IsPessimistic() {
+		if _, err := tx.Lock(ctx, keys); err != nil {
+			return nil, err
+		}
+	}
+	stored, err := tx.BatchGet(ctx, keys)
+	for i := 0; i < len(entries) && err == nil; i++ {
+		if owner := valueOf(stored, keys[i]); owner == nil || bytes.Equal(owner, entries[i].Value) {
+			own = append(own, entries[i])
+		} else {
+			err = tx.Put(keys[i], owner)
+		}
+	}
+	return own, err
+}
+
+func deleteEntries(tx *app.Txn, entries []app.KV) error {
+	for _, entry := range entries {
+		if err := tx.Delete(entry.Key); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (ix Index[R]) addEntries(tx *app.Txn, entries []app.KV) error {
+	add := tx.Put
+	if ix.unique {
+		add = tx.Insert
+	}
+	for _, entry := range entries {
+		if err := add(entry.Key, entry.Value); errors.Is(err, app.ErrKeyExists) {
+			e := newError(app.ErrKeyExists, entry.Key, "two records have the same key in the unique index %s", ix.name)
+			e.Value = bytes.Clone(entry.Value)
+			return e
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func keysIn(pairs []app.KV) (keys [][]byte) {
+	for _, kv := range pairs {
+		keys = append(keys, kv.Key)
+	}
+	return keys
+}
+
+// lock protects keys that are read and then written. In a pessimistic transaction, [app.Txn.Advance] would otherwise
+// end their protection. An optimistic commit checks all written keys for conflicts anyway.
+func lock(ctx context.Context, tx *app.Txn, keys ...[]byte) (err error) {
+	if tx.IsPessimistic() {
+		_, err = tx.Lock(ctx, keys)
+	}
+	return err
+}
+
+// atomically undoes the writes of f if it fails or panics.
+func atomically(tx *app.Txn, f func() error) error {
+	s, succeeded := tx.Savepoint(), false
+	defer func() {
+		if !succeeded {
+			_ = s.Rollback() // it fails only if the transaction can no longer commit
+		}
+	}()
+	if err := f(); err != nil {
+		return err
+	}
+	succeeded = true
+	return s.Release()
+}
