@@ -1,0 +1,209 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"text/tabwriter"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/app/tuple"
+	"github.com/tikvx/tikvx/cmd/tikvx/internal/syntax"
+	"github.com/tikvx/tikvx/internal/tableformat"
+)
+
+func tableCommand(t *target) *cobra.Command {
+	var drop string
+	var yes, asJSON bool
+	cmd := &cobra.Command{
+		Use: "table SPACE", Short: "List the indexes of a table, or drop one", Args: exactArgs(1),
+		Long: "List the indexes of a table (package app/table), with their states and the position of a build.\n" +
+			"SPACE is the space of the table's records, and INDEX that of an index. Both are tuples, written as\n" +
+			"the package's errors print them.\n\n" +
+			"--drop removes an index from the table's catalog, so that programs that lack the index can write\n" +
+			"again, for example after a rollback. Reads through the index then fail, a running build of it\n" +
+			"stops, and a unique index no longer prevents duplicates. No record or entry is deleted. The\n" +
+			"program's next call of Build adds the index again. The command asks for confirmation.",
+		Example: `  tikvx table '("people", "id")'` + "\n" +
+			`  tikvx table '("people", "id")' --drop '("people", "year")'`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			space, err := parseSpace("SPACE", args[0])
+			if err != nil {
+				return err
+			}
+			do := func(ctx context.Context, db *tikvx.Client) error { return listIndexes(ctx, db, t, space, asJSON) }
+			switch drops := cmd.Flags().Changed("drop"); {
+			case drops && asJSON:
+				return usageError("--drop prints no result; omit --json")
+			case drops:
+				index, err := parseSpace("--drop", drop)
+				if err != nil {
+					return err
+				}
+				do = func(ctx context.Context, db *tikvx.Client) error { return dropIndex(ctx, db, t, space, index, yes) }
+			case yes:
+				return usageError("--yes needs --drop")
+			}
+			return t.run(cmd, job{needsPD: true, timeoutPerCall: !yes, do: do})
+		},
+	}
+	cmd.Flags().StringVar(&drop, "drop", "", "drop the index whose space is `INDEX`")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON object for each index")
+	return cmd
+}
+
+// parseSpace returns the own key of a space. name identifies the argument in errors.
+func parseSpace(name, input string) ([]byte, error) {
+	key, err := asTuple.parse([]byte(input))
+	if err != nil || len(key) == 0 {
+		return nil, usageError(name + ` must be a tuple, in single quotes for the shell: '("people", "id")'`)
+	}
+	return key, nil
+}
+
+func spaceName(key []byte) string { return tableformat.Name(tuple.Format(key)) }
+
+// absentError says that a table or an index does not exist.
+type absentError string
+
+// Error implements error.
+func (e absentError) Error() string { return string(e) }
+
+// Unwrap gives the error the exit status of a missing key.
+func (absentError) Unwrap() error { return tikvx.ErrNotFound }
+
+func readCatalog(ctx context.Context, r tikvx.Reader, space []byte) (none tableformat.Catalog, _ error) {
+	value, err := r.Get(ctx, space)
+	c, ok := tableformat.ParseCatalog(value)
+	switch {
+	case errors.Is(err, tikvx.ErrNotFound):
+		return none, absentError(spaceName(space) + " has no catalog; give the space of a table's records")
+	case err != nil || ok:
+		return c, err
+	}
+	if _, isPosition := tableformat.ParsePosition(value); isPosition || !tableformat.IsObject(value) {
+		return none, usageError(spaceName(space) + " is not a table; give the space of a table's records")
+	}
+	return none, errors.New(spaceName(space) + " has a catalog in an unknown format; upgrade tikvx")
+}
+
+// indexRow describes one index. Since and After are the position of a build or a repair.
+type indexRow struct {
+	Index    string `json:"index"`
+	Kind     string `json:"kind"`
+	State    string `json:"state"`
+	Optional bool   `json:"optional"`
+	Since    string `json:"since,omitempty"`
+	After    string `json:"after,omitempty"`
+	// build describes the position in words.
+	build string
+}
+
+func listIndexes(ctx context.Context, db *tikvx.Client, t *target, space []byte, asJSON bool) error {
+	s, err := db.Snapshot(ctx)
+	if err != nil {
+		return err
+	}
+	c, err := readCatalog(ctx, s, space)
+	if err != nil {
+		return err
+	}
+	if len(c.Indexes) == 0 {
+		t.note("the table has no indexes")
+		return nil
+	}
+	out := tabwriter.NewWriter(t.out, 0, 0, 2, ' ', 0)
+	if !asJSON {
+		fmt.Fprintln(out, "index\tkind\tstate\tbuild")
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.Indexes)) {
+		row, err := describeIndex(ctx, s, name, c.Indexes[name])
+		if err == nil && asJSON {
+			err = printJSON(t.out, row)
+		}
+		if err != nil {
+			return err
+		}
+		if row.Optional {
+			row.State += ", optional"
+		}
+		if !asJSON {
+			fmt.Fprintf(out, "%s\t%s\t%s\t%s\n", row.Index, row.Kind, row.State, row.build)
+		}
+	}
+	return out.Flush()
+}
+
+// describeIndex reads the position of a listed index.
+func describeIndex(ctx context.Context, s *tikvx.Snapshot, name string, l tableformat.Listing) (indexRow, error) {
+	prefix, err := syntax.ParseTuple([]byte(name))
+	if err != nil || len(prefix) == 0 {
+		return indexRow{}, fmt.Errorf("the catalog lists %+q, which is not the name of a space", name)
+	}
+	row := indexRow{Index: spaceName(prefix), Kind: l.Kind(), State: l.State, Optional: l.Optional}
+	value, err := s.Get(ctx, prefix)
+	if err != nil && !errors.Is(err, tikvx.ErrNotFound) {
+		return row, err
+	}
+	switch at, ok := tableformat.ParsePosition(value); {
+	case err != nil && l.State == tableformat.Ready:
+		row.build = "done"
+	case err != nil:
+		row.build = "not started"
+	case !ok:
+		row.build = "at a position in an unknown format"
+	case at.After != nil:
+		row.After = tuple.Format(at.After)
+		row.build = "after " + row.After
+		if l.State == tableformat.Ready {
+			row.build = "repair " + row.build
+		}
+	default:
+		row.Since = fmt.Sprint(uint64(at.Since))
+		row.build = "can continue at " + formatTime(tikvx.TimestampAt(at.Since.Time().Add(tableformat.MaxAge)))
+	}
+	return row, nil
+}
+
+// dropIndex removes one listing. A build that marks an index as ready also writes the catalog, so one of the two
+// transactions runs again, and each batch of a build reads the catalog.
+func dropIndex(ctx context.Context, db *tikvx.Client, t *target, space, index []byte, yes bool) error {
+	name := spaceName(index)
+	read := func(ctx context.Context, r tikvx.Reader) (tableformat.Catalog, error) {
+		c, err := readCatalog(ctx, r, space)
+		if _, listed := c.Indexes[name]; err == nil && !listed {
+			err = absentError("the table has no index " + name + "; omit --drop to list its indexes")
+		}
+		return c, err
+	}
+	if !yes {
+		var c tableformat.Catalog
+		err := db.View(ctx, func(ctx context.Context, s *tikvx.Snapshot) (err error) {
+			c, err = read(ctx, s)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		effect := "reads through it will fail"
+		if c.Indexes[name].Unique {
+			effect += ", and it will not prevent duplicates"
+		}
+		if err := t.confirm(ctx, "drop the index "+name+": "+effect); err != nil {
+			return err
+		}
+	}
+	return db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
+		c, err := read(ctx, tx)
+		if err != nil {
+			return err
+		}
+		delete(c.Indexes, name)
+		return tx.Put(space, tableformat.Encode(c))
+	})
+}
