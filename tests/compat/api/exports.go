@@ -50,6 +50,7 @@ var promised = []string{
 	module + "/app/dump",
 	module + "/app/lease",
 	module + "/app/query",
+	module + "/app/table",
 	module + "/app/tuple",
 	module + "/core/sm",
 	module + "/core/sm/smtest",
