@@ -31,7 +31,7 @@ var mistakes = []mistake{
 		if err := deleteEntries(tx, removed)`,
 	},
 	{"Put for Insert", "FirstWrites", "write.go", "add = tx.Insert", "add = tx.Put"},
-	{"reading while building", "Reader", "read.go", "ix.stateIn(c) != tableformat.Ready", `ix.stateIn(c) == ""`},
+	{"reading while building", "Reader", "read.go", "!= tableformat.Ready {", "< tableformat.Building {"},
 	{"a first write without the catalog", "FirstWrites", "catalog.go", "absent: true, changed: true", "absent: true"},
 	{"an old position kept", "DropAndBuildAgain", "build.go", "err = tx.Delete(ix.prefix) //", "err = nil //"},
 	{

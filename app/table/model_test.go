@@ -105,7 +105,8 @@ func drawCall(t *rapid.T) scriptCall {
 // One caller makes random calls, with awkward strings, and ignores those that fail.
 func TestCallsAgainstMap(t *testing.T) {
 	txns := rapid.SliceOfN(rapid.Custom(func(t *rapid.T) scriptTxn {
-		return scriptTxn{rapid.IntRange(0, 3).Draw(t, "option"), rapid.SliceOfN(rapid.Custom(drawCall), 1, 4).Draw(t, "calls")}
+		calls := rapid.SliceOfN(rapid.Custom(drawCall), 1, 4)
+		return scriptTxn{rapid.IntRange(0, 3).Draw(t, "option"), calls.Draw(t, "calls")}
 	}), 5, 20)
 	rapid.Check(t, func(rt *rapid.T) {
 		script := txns.Draw(rt, "script")

@@ -201,7 +201,7 @@ func TestSearchDuplicates(t *testing.T) {
 			first = []rec{first, {ID: "1", Email: "x", N: 1}, {ID: "0", Email: "x"}}[w.Choose(3)]
 		}
 		w.committer("one", w.begin(put(withEmail, first)))
-		w.quickWriter("two", put(withEmail, rec{ID: "2", Email: "z"}))
+		w.committer("two", w.begin(put(withEmail, rec{ID: "2", Email: "z"})))
 		w.builder("builder", withEmail)
 		w.Wait()
 		w.NoErr(except(w.build(withEmail), app.ErrKeyExists))

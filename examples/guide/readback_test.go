@@ -2,8 +2,6 @@ package guide
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"iter"
@@ -88,15 +86,7 @@ func stream(value string, failure error, keys ...string) iter.Seq2[tikvx.KV, err
 	}
 }
 
-func record(p person) string {
-	text, _ := json.Marshal(p) // strings cannot fail
-	return string(text)
-}
-
-var (
-	names, large    = [2]string{odd, odd + "\x00"}, strings.Repeat(odd, 2<<10)
-	oldBob, newBobs = person{"", "<\u2028\ufffd>", ""}, [2]person{{"", "\x00", "Oslo"}, {"", "", "\x00"}}
-)
+var names, large = [2]string{odd, odd + "\x00"}, strings.Repeat(odd, 2<<10)
 
 // recipes lists for each recipe the data at the start, the call of each caller, and a model of that call.
 var recipes = map[string]struct {
@@ -186,16 +176,6 @@ var recipes = map[string]struct {
 			return !taken
 		},
 	},
-	"savePerson": {
-		contents{string(people.Key("")): record(oldBob), string(oldBob.indexKey()): string(people.Key(""))},
-		func(ctx context.Context, db *tikvx.Client, i int) error { return savePerson(ctx, db, newBobs[i]) },
-		func(data contents, i int) bool {
-			clear(data)
-			data.set(people.Key(""), record(newBobs[i]))
-			data.set(newBobs[i].indexKey(), string(people.Key("")))
-			return true
-		},
-	},
 	"placeOrder": {
 		contents{},
 		func(ctx context.Context, db *tikvx.Client, i int) error {
@@ -226,24 +206,20 @@ func TestRecipesStoreWhatTheyReport(t *testing.T) {
 	}
 }
 
-// fillIndex and relay are not atomic, so only nil promises anything.
-func TestFillIndexAndRelayFinishWhatTheyReport(t *testing.T) {
+// relay is not atomic, so only nil promises anything.
+func TestRelayFinishesWhatItReports(t *testing.T) {
 	simtest.Check(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
 		want, messages, published := contents{}, contents{}, contents{}
 		for _, id := range []string{"", "\x00", "\x00\x00"} {
-			p := person{ID: id}
-			put(w, db, people.Key(id), record(p))
 			w.NoErr(placeOrder(w.Context(), db, odd+id, 0, []byte(odd+id)))
-			want.set(people.Key(id), record(p))
-			want.set(p.indexKey(), string(people.Key(id)))
 			want.set(orders.Key(odd+id, 0), odd+id)
 			messages[tuple.Format(outbox.Key(odd+id, 0))] = odd + id
 		}
-		errs := twoCallers(w, func(ctx context.Context, i int) error {
-			return errors.Join(fillIndex(ctx, db, []int{1, math.MaxInt}[i]), relay(ctx, db, func(id string, m []byte) error {
+		errs := twoCallers(w, func(ctx context.Context, _ int) error {
+			return relay(ctx, db, func(id string, m []byte) error {
 				published[id] = string(m)
 				return nil
-			}))
+			})
 		})
 		finished := errs[0] == nil || errs[1] == nil
 		w.Sometimes("a caller finishes", finished)
@@ -329,22 +305,19 @@ func TestUpdateWithinDoesNotResolveANestedTransaction(t *testing.T) {
 func TestRecipesRejectWhatTheyCannotStore(t *testing.T) {
 	simulate(t, func(w *simtest.World, db *tikvx.Client) {
 		ctx, long := w.Context(), strings.Repeat("k", db.Limits().Key)
-		w.NoErr(savePerson(ctx, db, bob))
 		w.NoErr(setEmail(ctx, db, "1", "old"))
 		put(w, db, []byte("counter"), "41\n")
 		before := readContents(w, db)
 		_, unreadable := nextNumber(ctx, db, []byte("counter"))
 		for i, err := range []error{
 			unreadable,
-			savePerson(ctx, db, person{odd, bob.Name, bob.City}),
-			savePerson(ctx, db, person{bob.ID, odd, bob.City}),
-			savePerson(ctx, db, person{bob.ID, bob.Name, odd}),
-			savePerson(ctx, db, person{bob.ID, long, bob.City}), // only the index entry is too large
+			signUp(ctx, db, person{ID: odd}),
+			signUp(ctx, db, person{Name: odd}),
+			signUp(ctx, db, person{Name: long}), // only the index entry is too large
 			setEmail(ctx, db, "1", long),
 			setEmail(ctx, db, "1", ""),
 			placeOrder(ctx, db, "ada", 1, nil),
 			importRows(ctx, db, stream("v", nil, "a", "")),
-			fillIndex(ctx, db, 0),
 		} {
 			require.Equal(w, tikvx.Aborted, tikvx.OutcomeOf(err), "call %d", i)
 		}

@@ -2,8 +2,6 @@ package guide
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"testing"
 
@@ -35,86 +33,6 @@ func retryingProcess(w *simtest.World, name string, f func(context.Context, *tik
 				return err
 			}
 		}
-	})
-}
-
-func saving(p person) func(context.Context, *tikvx.Client) error {
-	return func(ctx context.Context, db *tikvx.Client) error { return savePerson(ctx, db, p) }
-}
-
-func noStaleEntry(data map[string][]byte) error {
-	for key, value := range data {
-		if !byCity.Range().Contains([]byte(key)) {
-			continue
-		}
-		var p person
-		if json.Unmarshal(data[string(value)], &p) != nil || string(p.indexKey()) != key {
-			return errors.New("an index entry does not match its record")
-		}
-	}
-	return nil
-}
-
-// residents reads all people of a city from one snapshot, in pages of two.
-func residents(ctx context.Context, db *tikvx.Client, city string) (all []person, err error) {
-	s, err := db.Snapshot(ctx)
-	var cursor []byte
-	for more := err == nil; more; more = cursor != nil {
-		var found []person
-		found, cursor, err = peopleIn(ctx, s, city, cursor, 2)
-		all = append(all, found...)
-	}
-	return all, err
-}
-
-func requireResidents(w *simtest.World, db *tikvx.Client, city string, want ...person) {
-	got, err := residents(w.Context(), db, city)
-	w.NoErr(err)
-	require.Equal(w, want, got)
-}
-
-// The names and the IDs of these people sort in opposite orders.
-var (
-	ada, bob, eve = person{"3", "Ada", "Oslo"}, person{"2", "Bob", "Oslo"}, person{"1", "Eve", "Oslo"}
-	movedBob      = person{"2", "Bob", "Rome"}
-)
-
-func TestIndexPagesAreSortedAndConsistent(t *testing.T) {
-	checkAndSearch(t, sim.Bounds{Reduce: true}, func(w *simtest.World, db *tikvx.Client) {
-		w.Always("no stale entry", noStaleEntry)
-		for _, p := range []person{ada, bob, eve} {
-			w.NoErr(savePerson(w.Context(), db, p))
-		}
-		var seen []person
-		retryingProcess(w, "to-rome", saving(movedBob))
-		retryingProcess(w, "to-bern", saving(person{"2", "Bob", "Bern"}))
-		retryingProcess(w, "reader", func(ctx context.Context, db *tikvx.Client) (err error) {
-			seen, err = residents(ctx, db, "Oslo")
-			return err
-		})
-		w.Wait()
-		require.Contains(w, [][]person{{ada, bob, eve}, {ada, eve}}, seen)
-		w.Sometimes("the reader needs two pages", len(seen) == 3)
-		requireResidents(w, db, "Oslo", ada, eve)
-		requireResidents(w, db, "Paris")
-	})
-}
-
-func TestIndexIsFilledDuringWrites(t *testing.T) {
-	checkAndSearch(t, sim.Bounds{Reduce: true}, func(w *simtest.World, db *tikvx.Client) {
-		w.Always("no stale entry", noStaleEntry)
-		for _, p := range []person{ada, bob, eve} {
-			record, err := json.Marshal(p)
-			w.NoErr(err)
-			put(w, db, people.Key(p.ID), string(record))
-		}
-		zoe := person{"0", "Zoe", "Rome"}
-		retryingProcess(w, "filler", func(ctx context.Context, db *tikvx.Client) error { return fillIndex(ctx, db, 2) })
-		retryingProcess(w, "mover", saving(movedBob))
-		retryingProcess(w, "adder", saving(zoe))
-		w.Wait()
-		requireResidents(w, db, "Oslo", ada, eve)
-		requireResidents(w, db, "Rome", movedBob, zoe)
 	})
 }
 

@@ -24,6 +24,7 @@ import (
 	"github.com/tikvx/tikvx/app/lease"
 	"github.com/tikvx/tikvx/app/query"
 	"github.com/tikvx/tikvx/app/record"
+	"github.com/tikvx/tikvx/app/table"
 	"github.com/tikvx/tikvx/app/tuple"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -31,6 +32,7 @@ import (
 // libraryErrors returns every code, and the exported error values of the other packages except the causes of a lease.
 func libraryErrors() []error {
 	all := []error{
+		table.ErrNotReady, table.ErrOutdated, table.ErrCorrupt, table.ErrCursor,
 		lease.ErrHeld, lease.ErrFormat, query.ErrRegionChanged, record.ErrSlow, tuple.ErrFormat, pd.ErrNoEndpoint,
 		dump.ErrFormat, dump.ErrIncomplete, dump.ErrChecksum, dump.ErrAmbiguous, dump.ErrKind, dump.ErrNotEmpty,
 		dump.ErrBarrierLost, backup.ErrOtherSource, backup.ErrInUse, backup.ErrNoBackup, backup.ErrFolderLost,
