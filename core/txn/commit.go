@@ -225,9 +225,9 @@ func (c *Commit) Init(p Params) {
 	c.writes = collectWrites(&p.View, &p.Locks)
 	c.common = commonParams{
 		startTS: p.StartTS, startedAt: p.Began, deadline: p.Deadline, callerDeadline: p.Leaves, size: c.writes.size,
-		attributes: p.Attributes, within: p.Within,
-		floorTS: max(p.StartTS, p.Locks.ForUpdateTS, p.Locks.ReadTS), forUpdateTS: p.Locks.ForUpdateTS,
-		lateLocks: p.Locks.Late, failOnLock: p.FailOnLock, blind: p.Locks.Blind, concurrency: p.Pace,
+		attributes: p.Attributes,
+		floorTS:    max(p.StartTS, p.Locks.ForUpdateTS, p.Locks.ReadTS), forUpdateTS: p.Locks.ForUpdateTS,
+		lateLocks: p.Locks.Late, failOnLock: p.FailOnLock, blind: p.Locks.Blind, concurrency: p.Pace, within: p.Within,
 	}
 	// An earlier commit may have left async locks, and a serializable transaction's pessimistic locks cannot be pushed.
 	c.common.blocksReaders = p.Fast && p.Locks.Prewritten || p.Reads != nil && c.common.pessimistic()

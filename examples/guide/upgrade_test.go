@@ -52,7 +52,7 @@ func TestExamplesOfUpgradeFromSavePerson(t *testing.T) {
 		table.Sorted(tuple.Space(byCity), func(p savedPerson) []byte {
 			return tuple.Of2[string, string](byCity).Key(p.City, p.Name)
 		}))
-	simtest.Run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+	simtest.Check(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
 		ctx := w.Context()
 		ada, bob, eve := savedPerson{"3", "Ada", "Oslo"}, savedPerson{"2", "Bob", "Oslo"}, savedPerson{"1", "Eve", "Oslo"}
 		w.NoErr(errors.Join(savePerson(ctx, db, ada, true), savePerson(ctx, db, bob, true), savePerson(ctx, db, eve, true)))
@@ -63,13 +63,15 @@ func TestExamplesOfUpgradeFromSavePerson(t *testing.T) {
 			return errors.Join(tx.Delete(people.Key(eve.ID)), tx.Put(bob.indexKey(), people.Key(bob.ID)))
 		}))
 
-		w.Go("savePerson", func(ctx context.Context) error {
-			time.Sleep(time.Minute + 100*time.Millisecond + time.Duration(w.Choose(8))*time.Millisecond/2)
-			ada.City = "Bern"
+		ada.City = "Bern"
+		retryingProcess(w, "savePerson", func(ctx context.Context, db *tikvx.Client) error {
+			time.Sleep(time.Minute + 100*time.Millisecond) // until the first batch
 			return savePerson(ctx, db, ada, true)
 		})
-		w.NoErr(persons.Build(ctx, db, table.BuildOptions{}))
-		w.Wait()
+		retryingProcess(w, "builder", func(ctx context.Context, db *tikvx.Client) error {
+			return persons.Build(ctx, db, table.BuildOptions{})
+		})
+		w.WaitFor(70*time.Second, 10*time.Minute)
 		want := contents{}
 		for _, p := range []savedPerson{ada, bob} {
 			want.set(p.indexKey(), string(people.Key(p.ID)))
