@@ -79,6 +79,7 @@ func TestContextComesFirst(t *testing.T) {
 		"Txn": {
 			"StartTS", "ID", "Len", "Size", "Put", "Insert", "Delete", "Savepoint", "AssertExists", "AssertAbsent",
 			"Finished", "Snapshot", "Mark", "Written", "Writes", "Configure", "ReadOnly", "String", "GoString",
+			"IsPessimistic",
 		},
 		"Snapshot": {"TS", "With"},
 		"Raw":      {"With", "WithParallel", "Limits"},

@@ -223,3 +223,45 @@ func (c scriptCall) compareReads(w world, r app.Reader, m model) {
 		require.True(w, len(want) == 0 && errors.Is(err, app.ErrNotFound) || err == nil && found == want[0], "%v", err)
 	}
 }
+
+// The index is building over records with duplicates and outdated entries. Transactions of several calls commit in a
+// random order with the build's batches.
+func TestCallsDuringBuild(t *testing.T) {
+	record := rapid.Custom(func(t *rapid.T) rec {
+		id, email := rapid.SampledFrom([]string{"1", "2", "3"}), rapid.SampledFrom([]string{"x", "", "y"})
+		return rec{ID: id.Draw(t, "ID"), Email: email.Draw(t, "email")}
+	})
+	call := rapid.SliceOfN(record, 1, 3)
+	rapid.Check(t, func(rt *rapid.T) {
+		outdated, stored := record.Draw(rt, "indexed earlier"), call.Draw(rt, "stored")
+		txns := rapid.SliceOfN(rapid.SliceOfN(call, 1, 3), 1, 4).Draw(rt, "transactions")
+		steps := rapid.SliceOfN(rapid.SampledFrom([]string{"begin", "batch", "commit"}), 4, 12).Draw(rt, "steps")
+		for _, f := range tryOnce(t, sim.Config{}, func(w world) {
+			w.given(withEmail, outdated)
+			w.NoErr(bare.DropUndeclared(w.ctx, w.db))
+			w.do(put(bare, stored...))
+			w.pastWait(withEmail, emails, tuple.Space(emails).Key())
+			var open []*app.Txn
+			for i, step := range append(steps, "commit", "commit") {
+				switch {
+				case step == "begin":
+					open = append(open, w.begin(inOrder()))
+					for _, records := range txns[i%len(txns)] {
+						w.NoErr(except(withEmail.Put(w.ctx, open[len(open)-1], records...), app.ErrKeyExists))
+					}
+				case step == "batch":
+					ctx, cancel := context.WithCancel(w.ctx)
+					err := withEmail.Build(ctx, w.db, table.BuildOptions{OnProgress: func(table.Progress) { cancel() }})
+					cancel()
+					w.NoErr(except(err, app.ErrCancelled, app.ErrKeyExists))
+				case len(open) > 0:
+					w.NoErr(expected(errorOf(open[0].Commit(w.ctx))))
+					open = open[1:]
+				}
+			}
+			w.NoErr(except(w.build(withEmail), app.ErrKeyExists))
+		}) {
+			rt.Fatalf("%v\n%s", f, f.Trace)
+		}
+	})
+}
