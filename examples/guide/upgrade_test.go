@@ -63,15 +63,19 @@ func TestExamplesOfUpgradeFromSavePerson(t *testing.T) {
 			return errors.Join(tx.Delete(people.Key(eve.ID)), tx.Put(bob.indexKey(), people.Key(bob.ID)))
 		}))
 
+		// The wait passes before the faults begin, so that they strike the batches.
+		waiting, cancel := context.WithCancel(ctx)
+		err := persons.Build(waiting, db, table.BuildOptions{OnProgress: func(table.Progress) { cancel() }})
+		require.ErrorIs(w, err, context.Canceled)
+		time.Sleep(61 * time.Second)
 		ada.City = "Bern"
 		retryingProcess(w, "savePerson", func(ctx context.Context, db *tikvx.Client) error {
-			time.Sleep(time.Minute + 100*time.Millisecond) // until the first batch
 			return savePerson(ctx, db, ada, true)
 		})
 		retryingProcess(w, "builder", func(ctx context.Context, db *tikvx.Client) error {
 			return persons.Build(ctx, db, table.BuildOptions{})
 		})
-		w.WaitFor(70*time.Second, 10*time.Minute)
+		w.Wait()
 		want := contents{}
 		for _, p := range []savedPerson{ada, bob} {
 			want.set(p.indexKey(), string(people.Key(p.ID)))
