@@ -72,9 +72,15 @@ func (o *txnChecker) markUnchanged(e *event) {
 }
 
 // mayHideChange reports whether the transaction has marked an entry as unchanged, and one of its keys has a record
-// above its start_ts. A store reports a newer record for all keys of a request.
+// above its start_ts. A store reports a newer record for all keys of a request. An entry that was marked wrongly looks
+// the same to the client once the read timestamp has advanced.
 func (o *txnChecker) mayHideChange() bool {
 	return o.hasMarks && slices.ContainsFunc(hotKeys, func(k string) bool {
+		if u := o.writes[k].entry; u != nil && u.readTS < o.readTS {
+			if _, stored := o.history.version(k, u.readTS); stored != u.value {
+				return true
+			}
+		}
 		return o.usedKeys[k] && o.lastRecord[k] > o.begin.txn
 	})
 }
