@@ -7,6 +7,7 @@ import (
 
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/tuple"
+	"github.com/tikvx/tikvx/internal/errscope"
 	"github.com/tikvx/tikvx/internal/tableformat"
 )
 
@@ -21,6 +22,7 @@ const (
 type BuildOptions struct {
 	// Repair also corrects the ready indexes, after writes that have bypassed the package. They stay readable, and need no
 	// wait. Each call with Repair starts from the first entry; a call without it continues an interrupted repair.
+	// A writer that removes a duplicate meanwhile can undo the repair of its entry, so call [Table.Check] afterwards.
 	Repair bool
 	// OnProgress, if not nil, is called on Build's goroutine after each batch, and every five seconds during the wait. By
 	// its first call, the wait has begun for all new indexes.
@@ -50,13 +52,12 @@ type Progress struct {
 // key. Build fails with [ErrNotReady] if an index is dropped meanwhile. It fails with [app.ErrMisuse] if it finds other
 // data in an index's space, and never deletes such data.
 func (t *Table[R]) Build(ctx context.Context, db *app.Client, opts BuildOptions) error {
-	err := t.update(ctx, db, func(ctx context.Context, tx *app.Txn) error { return t.list(ctx, tx, opts.Repair) })
+	err := t.updateCatalog(ctx, db, func(ctx context.Context, tx *app.Txn) error {
+		return t.list(ctx, db, tx, opts.Repair)
+	})
 	for examined := map[tuple.Space]int{}; err == nil; {
 		var step []Progress
-		err = t.update(ctx, db, func(ctx context.Context, tx *app.Txn) (err error) {
-			step, err = t.advance(ctx, db, tx)
-			return err
-		})
+		step, err = t.commitStep(ctx, db)
 		if err != nil || len(step) == 0 {
 			break
 		}
@@ -69,14 +70,41 @@ func (t *Table[R]) Build(ctx context.Context, db *app.Client, opts BuildOptions)
 			}
 		}
 		if wait > 0 {
-			select { // the next transaction reports a cancellation or a closed client
+			select { // a transaction reports a cancellation or a closed client
 			case <-time.After(wait):
 			case <-ctx.Done():
+				return stoppedWaiting(t.update(ctx, db, func(context.Context, *app.Txn) error { return nil }))
 			case <-db.Done():
 			}
 		}
 	}
 	return t.explainDuplicate(err)
+}
+
+// errLastBatch ends a transaction that would have to write the catalog.
+var errLastBatch = errscope.New("tikvx: table: last batch")
+
+// commitStep commits one step of a build; see [Table.advance].
+func (t *Table[R]) commitStep(ctx context.Context, db *app.Client) (step []Progress, _ error) {
+	mayFinish := false
+	advance := func(ctx context.Context, tx *app.Txn) (err error) {
+		step, err = t.advance(ctx, db, tx, mayFinish)
+		return err
+	}
+	err := t.update(ctx, db, advance)
+	if errors.Is(err, errLastBatch) {
+		mayFinish = true
+		err = t.updateCatalog(ctx, db, advance)
+	}
+	return step, err
+}
+
+// stoppedWaiting explains the error of a context that has ended during the wait.
+func stoppedWaiting(err error) error {
+	if e := (*app.Error)(nil); errors.As(err, &e) {
+		e.Op, e.Text = "table", e.Text+" during the minute that a new index waits; call Build again"
+	}
+	return err
 }
 
 // explainDuplicate names the index and the remedy in the [app.ErrKeyExists] of a batch.
@@ -88,14 +116,14 @@ func (t *Table[R]) explainDuplicate(err error) error {
 	for i := 0; e.Code == app.ErrKeyExists && i < len(t.indexes); i++ {
 		if ix := t.indexes[i]; ix.has(e.Key) {
 			e.Op, e.Text = "table", "two records have the same key in the unique index "+ix.name+
-				"; change the record whose key is Error.Value, and call Build again"
+				"; change the record whose key is Error.Value, and call Build again with the same options"
 		}
 	}
 	return err
 }
 
 // list lists all declared indexes in the catalog, and none as optional. For a repair it resets the positions.
-func (t *Table[R]) list(ctx context.Context, tx *app.Txn, repair bool) error {
+func (t *Table[R]) list(ctx context.Context, db *app.Client, tx *app.Txn, repair bool) error {
 	c, positions, err := t.readCatalog(ctx, tx, t.positionKeys()...)
 	if err != nil {
 		return err
@@ -108,7 +136,7 @@ func (t *Table[R]) list(ctx context.Context, tx *app.Txn, repair bool) error {
 		switch {
 		case state == "":
 			state = tableformat.Building
-			if _, err = t.checkSpace(ctx, tx, ix); err == nil {
+			if _, err = t.checkSpace(ctx, db.SnapshotAt(tx.StartTS()), ix); err == nil {
 				err = tx.Delete(ix.prefix) // even a missing position, so as to conflict with a batch of an earlier build
 			}
 		case repair && !c.absent:
@@ -127,7 +155,8 @@ func (t *Table[R]) list(ctx context.Context, tx *app.Txn, repair bool) error {
 
 // advance makes one step of a build. It starts the wait of each new index, and runs a batch for the first index that
 // need not wait. It returns the progress of that batch, or else of all waiting indexes, or nothing if all are done.
-func (t *Table[R]) advance(ctx context.Context, db *app.Client, tx *app.Txn) ([]Progress, error) {
+// Unless mayFinish is set, it returns errLastBatch instead of marking an index ready.
+func (t *Table[R]) advance(ctx context.Context, db *app.Client, tx *app.Txn, mayFinish bool) ([]Progress, error) {
 	c, positions, err := t.readCatalog(ctx, tx, t.positionKeys()...)
 	if err != nil {
 		return nil, err
@@ -164,6 +193,9 @@ func (t *Table[R]) advance(ctx context.Context, db *app.Client, tx *app.Txn) ([]
 	if err != nil {
 		return nil, err
 	}
+	if b.last == nil && !mayFinish {
+		return nil, errLastBatch
+	}
 	return []Progress{{Index: next.space, Examined: b.examined}}, t.mend(ctx, tx, c, next, b)
 }
 
@@ -182,8 +214,8 @@ func (ix Index[R]) remainingWait(tx *app.Txn, at tableformat.Position) (_ time.D
 }
 
 // mend corrects the entries of a batch, and stores the position, on which concurrent builds conflict. It writes no
-// entry that is right, so it conflicts with a busy record at most once. The last batch mends nothing, so that its write
-// of the much-read catalog fits a fast commit.
+// entry that is right, so it conflicts with a busy record at most once. The last batch mends nothing, so that readers of
+// the catalog wait only briefly for its commit.
 func (t *Table[R]) mend(ctx context.Context, tx *app.Txn, c *catalog, ix Index[R], b batch) error {
 	for _, entry := range b.stray {
 		if !t.records.has(entry.Value) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -266,4 +267,61 @@ func TestBusyRecordDoesNotStarveTheBuild(t *testing.T) {
 			w.requireReady("city")
 		})
 	}
+}
+
+// Each reader of the catalog would push a two-phase commit past its timestamp while the request travels.
+func TestReadersDoNotStarveChangesOfTheCatalog(t *testing.T) {
+	run(t, func(w world) {
+		w.do(put(withCity, rec{ID: "1", City: "a"}))
+		far := w.with("far", app.WithTxnDefaults(app.TwoPhaseOnly()))
+		w.Script("delay by=30ms verb=Commit client=far times=100000")
+		besideReaders := func(change func() error) {
+			var done atomic.Bool
+			wait := background(func() error { defer done.Store(true); return change() })
+			for range 100 {
+				w.NoErr(errorOf(w.inCity(withCity, "a")))
+				time.Sleep(10 * time.Millisecond)
+			}
+			require.True(w, done.Load())
+			w.NoErr(wait())
+		}
+		far.startBuild(full)
+		time.Sleep(2 * time.Minute)
+		besideReaders(func() error { return far.build(full) })
+		besideReaders(func() error { return withCity.DropUndeclared(w.ctx, far.db) })
+	})
+}
+
+// The slower build loses every conflict for longer than its default timeout.
+func TestSlowerOfTwoBuildsEndsToo(t *testing.T) {
+	run(t, func(w world) {
+		w.fill(bare, 3000)
+		w.startBuild(withCity)
+		time.Sleep(2 * time.Minute)
+		fast, slow := w.with("fast"), w.with("slow", app.WithDefaultTimeout(time.Second))
+		w.Script("delay by=100ms verb=Scan client=fast times=100000\ndelay by=150ms verb=Scan client=slow times=100000")
+		wait := background(func() error { return fast.build(withCity) })
+		w.NoErr(errors.Join(slow.build(withCity), wait()))
+		w.requireReady("city")
+	})
+}
+
+// Update would lock the catalog before it retries, and then check conflicts at a later timestamp than the batch reads.
+func TestRetriedBatchOfAPessimisticClientSeesNewRecords(t *testing.T) {
+	run(t, func(w world) {
+		w.do(put(bare, rec{ID: "1", City: "a"}))
+		byN := table.Sorted(tuple.New("n"), func(r rec) []byte { return tuple.Of1[int](tuple.New("n")).Key(r.N) })
+		three := declare(byEmail, byN, byCity)
+		w.buildUntil(three, false, func(p table.Progress) bool { return p.Wait == 0 })
+		locking := w.with("locking", app.WithTxnDefaults(app.Serializable(), app.Pessimistic()))
+		w.Script("delay by=300ms verb=PessimisticLock client=locking times=2")
+		wait := background(func() error { return locking.build(three) })
+		time.Sleep(100 * time.Millisecond)
+		w.startBuild(three)
+		time.Sleep(300 * time.Millisecond)
+		w.buildUntil(three, false, func(p table.Progress) bool { return p.Index == tuple.Space(cities) })
+		w.do(put(three, rec{ID: "1", City: "b"}))
+		w.NoErr(wait())
+		w.NoErr(w.check(three))
+	})
 }

@@ -66,14 +66,15 @@ func unencodable(cause error) error {
 }
 
 func (t *Table[R]) undecodable(key []byte, cause error) error {
-	e := newError(app.ErrAssertion, key, "a record of %s cannot be decoded (%T); correct the codec, or delete Error.Key "+
-		"with Txn.Delete and call Build with Repair", t.records.name, cause)
+	e := newError(app.ErrAssertion, key, "corrupt data: a record of %s cannot be decoded (%T); correct the codec, or "+
+		"delete Error.Key with Txn.Delete and call Build with Repair", t.records.name, cause)
 	e.Err = errors.Join(ErrCorrupt, cause)
 	return e
 }
 
 func (ix Index[R]) corrupt(entry []byte) error {
-	e := newError(app.ErrAssertion, entry, "the index %s does not match the records; call Build with Repair", ix.name)
+	e := newError(app.ErrAssertion, entry,
+		"corrupt data: the index %s does not match the records; call Build with Repair", ix.name)
 	e.Err = ErrCorrupt
 	return e
 }

@@ -61,12 +61,13 @@ func New[R any](space tuple.Space, key func(R) []byte, indexes ...Index[R]) *Tab
 }
 
 // WithCodec returns a copy of the table that stores its records in another format than JSON. It converts no stored
-// record. It panics if a function is nil.
+// record. decode gets a copy of the value, which it may keep or modify. WithCodec panics if a function is nil.
 func (t *Table[R]) WithCodec(encode func(R) ([]byte, error), decode func([]byte) (R, error)) *Table[R] {
 	if encode == nil || decode == nil {
 		panic("table.WithCodec: a function is missing")
 	}
-	return &Table[R]{records: t.records, indexes: t.indexes, encode: encode, decode: decode}
+	decodeCopy := func(value []byte) (R, error) { return decode(bytes.Clone(value)) }
+	return &Table[R]{records: t.records, indexes: t.indexes, encode: encode, decode: decodeCopy}
 }
 
 // Sorted declares an index in which several records can have the same key. Such records follow each other in the order

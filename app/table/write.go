@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/internal/tableformat"
@@ -91,7 +92,7 @@ func (t *Table[R]) write(ctx context.Context, tx *app.Txn, keys [][]byte, next s
 	if err != nil {
 		return err
 	}
-	return atomically(tx, func() error {
+	return atomically(ctx, tx, func() error {
 		if err := t.admit(ctx, tx, c); err != nil {
 			return err
 		}
@@ -288,11 +289,12 @@ func lock(ctx context.Context, tx *app.Txn, keys ...[]byte) (err error) {
 }
 
 // atomically undoes the writes of f if it fails or panics.
-func atomically(tx *app.Txn, f func() error) error {
+func atomically(ctx context.Context, tx *app.Txn, f func() error) error {
 	s, succeeded := tx.Savepoint(), false
 	defer func() {
-		if !succeeded {
-			_ = s.Rollback() // it fails only if the transaction can no longer commit
+		// Other errors than a concurrent read mean that the transaction can no longer commit.
+		for !succeeded && errors.Is(s.Rollback(), app.ErrConcurrentUse) && ctx.Err() == nil {
+			time.Sleep(time.Millisecond)
 		}
 	}()
 	if err := f(); err != nil {

@@ -2,6 +2,7 @@ package table_test
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
@@ -159,4 +160,19 @@ func TestLatePrewrite(t *testing.T) {
 		}
 	}
 	require.Equal(t, map[app.Outcome]int{app.Committed: 8, app.Aborted: 32}, outcomes)
+}
+
+// The decoder destroys its input, as one that decrypts in place does.
+func TestDecoderOwnsItsInput(t *testing.T) {
+	wiping := full.WithCodec(func(r rec) ([]byte, error) { return json.Marshal(r) }, func(value []byte) (r rec, _ error) {
+		defer clear(value)
+		return r, json.Unmarshal(value, &r)
+	})
+	run(t, func(w world) {
+		w.do(put(wiping, rec{ID: "1", City: "a"}), update(wiping, ids.Key("1"), func(r *rec) { r.City = "b" }))
+		w.requireReady("city")
+		found, err := w.inCity(wiping, "b")
+		w.NoErr(err)
+		require.Len(w, found, 1)
+	})
 }

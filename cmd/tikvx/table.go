@@ -17,7 +17,7 @@ import (
 )
 
 func tableCommand(t *target) *cobra.Command {
-	var drop string
+	var drop []string
 	var yes, asJSON bool
 	cmd := &cobra.Command{
 		Use: "table SPACE", Short: "List the indexes of a table, or drop one", Args: exactArgs(1),
@@ -39,8 +39,10 @@ func tableCommand(t *target) *cobra.Command {
 			switch drops := cmd.Flags().Changed("drop"); {
 			case drops && asJSON:
 				return usageError("--drop prints no result; omit --json")
+			case len(drop) > 1:
+				return usageError("--drop takes one index; run the command for each")
 			case drops:
-				index, err := parseSpace("--drop", drop)
+				index, err := parseSpace("--drop", drop[0])
 				if err != nil {
 					return err
 				}
@@ -51,7 +53,7 @@ func tableCommand(t *target) *cobra.Command {
 			return t.run(cmd, job{needsPD: true, timeoutPerCall: !yes, do: do})
 		},
 	}
-	cmd.Flags().StringVar(&drop, "drop", "", "drop the index whose space is `INDEX`")
+	cmd.Flags().StringArrayVar(&drop, "drop", nil, "drop the index whose space is `INDEX`")
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON object for each index")
 	return cmd
@@ -89,7 +91,8 @@ func readCatalog(ctx context.Context, r tikvx.Reader, space []byte) (none tablef
 	if _, isPosition := tableformat.ParsePosition(value); isPosition || !tableformat.IsObject(value) {
 		return none, usageError(spaceName(space) + " is not a table; give the space of a table's records")
 	}
-	return none, errors.New(spaceName(space) + " has a catalog in an unknown format; upgrade tikvx")
+	return none, errors.New(spaceName(space) + " holds a record, or a catalog in an unknown format; " +
+		"give the space of a table's records, or upgrade tikvx")
 }
 
 // indexRow describes one index. Since and After are the position of a build or a repair.
@@ -204,6 +207,7 @@ func dropIndex(ctx context.Context, db *tikvx.Client, t *target, space, index []
 			return err
 		}
 		delete(c.Indexes, name)
-		return tx.Put(space, tableformat.Encode(c))
-	})
+		_, err = tx.Exists(ctx, tableformat.UnusedKey(space))
+		return errors.Join(err, tx.Put(space, tableformat.Encode(c)))
+	}, tikvx.Serializable())
 }
