@@ -198,7 +198,7 @@ func (t *Table[R]) updateCatalog(ctx context.Context, db *app.Client, f func(con
 		if err := f(ctx, tx); err != nil || tx.Len() == 0 {
 			return err
 		}
-		_, err := tx.Exists(ctx, tableformat.UnusedKey(t.records.prefix))
+		_, err := tx.BatchGet(ctx, [][]byte{tableformat.UnusedKey(t.records.prefix)})
 		return err
 	}, app.Serializable())
 }
