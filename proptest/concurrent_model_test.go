@@ -316,7 +316,7 @@ func (o *txnChecker) errorAllowed(e *event) bool {
 	case is(errLeaseOver):
 		return o.begin.lease.refused
 	case is(app.ErrTxnTooOld):
-		return e.verb == "commit" && o.begin.has("limited") && e.ended.Sub(o.begin.began) > o.begin.timeLimit()
+		return e.verb == "commit" && o.begin.tooLate(e.txn, e.allocated)
 	case is(app.ErrKeyExists):
 		return o.hasInserts || e.verb == "insert"
 	case is(app.ErrLocked):

@@ -209,7 +209,7 @@ func (r *run) record(e *event) {
 			overwriteBuffers(w.Key)
 		}
 	}
-	e.ended, e.after = r.w.Now(), r.newest(e)
+	e.ended, e.after, e.allocated = r.w.Now(), r.newest(e), r.w.Allocated()
 	r.events = append(r.events, *e)
 }
 

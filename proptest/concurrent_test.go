@@ -100,6 +100,8 @@ type event struct {
 	commit app.Commit
 	// readTS is the transaction's read timestamp after the call.
 	readTS ports.Timestamp
+	// allocated is PD's newest timestamp after the call. It can be ahead of the clock.
+	allocated ports.Timestamp
 	// before and after hold the commit_ts of each key's newest stored version, at the start and the end of the call.
 	before, after map[string]ports.Timestamp
 	// lockTS is the timestamp of LockAt. lease is the lease of a transaction that begins, or nil.

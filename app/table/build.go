@@ -214,8 +214,8 @@ func (ix Index[R]) remainingWait(tx *app.Txn, at tableformat.Position) (_ time.D
 }
 
 // mend corrects the entries of a batch, and stores the position, on which concurrent builds conflict. It writes no
-// entry that is right, so it conflicts with a busy record at most once. The last batch mends nothing, so that readers of
-// the catalog wait only briefly for its commit.
+// entry that is right, so it conflicts with a busy record at most once. The last batch mends nothing, so that readers
+// of the catalog wait only briefly for its commit.
 func (t *Table[R]) mend(ctx context.Context, tx *app.Txn, c *catalog, ix Index[R], b batch) error {
 	for _, entry := range b.stray {
 		if !t.records.has(entry.Value) {
