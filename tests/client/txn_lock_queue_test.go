@@ -69,7 +69,11 @@ func checkManyWaiters(t *testing.T, waiters int, holders bool) {
 	require.LessOrEqual(t, requests.count(ports.VerbPessimisticLock), 4*waiters) // includes the requests for other keys
 
 	if waiters > 1000 { // with fewer waiters, the client's own memory would dominate
-		require.Less(t, waiting, before+uint64(waiters)*maxBytesPerWaiter)
+		limit := maxBytesPerWaiter
+		if holders {
+			limit = maxBytesPerHolder
+		}
+		require.Less(t, waiting, before+uint64(waiters*limit))
 	}
 }
 
@@ -104,12 +108,14 @@ func TestDeadlockIsDetectedBehindQueuedWaiters(t *testing.T) {
 	require.Equal(t, 1, deadlocks)
 }
 
-// maxBytesPerWaiter is the memory limit for one waiting transaction, including its simulator task.
-const maxBytesPerWaiter = 8 << 10
+// maxBytesPerWaiter is the memory limit for one waiting transaction, including its simulator task. One that holds a lock
+// meanwhile also has a heartbeat.
+const maxBytesPerWaiter, maxBytesPerHolder = 6 << 10, 9 << 10
 
 // heapInUse returns the number of live heap bytes.
 func heapInUse() uint64 {
 	runtime.GC()
+	runtime.GC() // frees what earlier tests have left in a sync.Pool
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	return m.HeapAlloc
