@@ -32,7 +32,18 @@ func newLoadedStore(t *testing.T, cfg sim.Config) *loadedStore {
 		bounds = append(bounds, fmt.Sprint(i))
 	}
 	cfg.Stores = max(cfg.Stores, 1)
-	return &loadedStore{cluster: newClusterWith(t, cfg, bounds...), random: rand.New(rand.NewPCG(1, 2))}
+	s := &loadedStore{cluster: newClusterWith(t, cfg, bounds...), random: rand.New(rand.NewPCG(1, 2))}
+	s.w.Intercept(ports.VerbGet, serveHoweverLate)
+	return s
+}
+
+// serveHoweverLate keeps the store from dropping a get that has expired in its queue. A loaded TiKV merges gets of
+// normal priority (src/server/service/batch.rs), and starts their deadlines only after the queue (src/storage/mod.rs:
+// batch_get_command). Neither they nor writes report their wait, so the tests leave StoreTimes off.
+func serveHoweverLate(x *sim.Exchange) {
+	if x.Header.Priority == ports.PriorityNormal {
+		x.Header.MaxExecution = 0
+	}
 }
 
 // capacityOf returns a capacity whose full queue takes the given time.
@@ -102,13 +113,16 @@ func loadLockAndWrite(ctx context.Context, db *app.Client, n int) error {
 	}, app.Pessimistic())
 }
 
-func loadReadTwo(ctx context.Context, db *app.Client, n int) error {
-	return db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
-		if err := absentIsFine(tx.Get(ctx, loadKey(n, 0))); err != nil {
+// loadReadEach returns a transaction that reads count keys, one after another.
+func loadReadEach(count int) loadCall {
+	return func(ctx context.Context, db *app.Client, n int) error {
+		return db.Update(ctx, func(ctx context.Context, tx *app.Txn) (err error) {
+			for i := 0; i < count && err == nil; i++ {
+				err = absentIsFine(tx.Get(ctx, loadKey(n, i)))
+			}
 			return err
-		}
-		return absentIsFine(tx.Get(ctx, loadKey(n, 1)))
-	})
+		})
+	}
 }
 
 // openLoad is a series of calls that start at random times, without waiting for each other.

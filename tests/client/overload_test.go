@@ -63,7 +63,7 @@ func TestLargeOverloadKeepsGoodput(t *testing.T) {
 		mode           []app.ClientOption
 	}{
 		{"get", loadGet, 1, 0.9, nil}, {"raw put", loadRawPut, 1, 0.9, nil}, {"batch get", loadBatchGet, 4, 0.75, nil},
-		{"read two", loadReadTwo, 2, 0.75, nil}, {"write two", loadWriteTwo, 4, 0.75, nil},
+		{"read two", loadReadEach(2), 2, 0.75, nil}, {"write two", loadWriteTwo, 4, 0.75, nil},
 		{"write two fast", loadWriteTwo, 4, 0.75, []app.ClientOption{app.FastCommits()}},
 	} {
 		for _, size := range overloadSizes() {
@@ -176,7 +176,7 @@ func TestOverloadIsReportedUntilItEnds(t *testing.T) {
 	}
 	require.Equal(t, app.StoreLoad{Shed: shed}, l.clients[0].Health().Stores[0].Reads)
 	require.Greater(t, int(shed), l.failures(0)/2)
-	require.InEpsilon(t, laterFailures, laterShed, 0.01)
+	require.InEpsilon(t, laterFailures, laterShed, 0.1) // the others get a slot, but wait behind the abandoned gets
 	require.Equal(t, 1, strings.Count(log.String(), "a store is overloaded"))
 	require.Equal(t, 1, strings.Count(log.String(), "a store is no longer overloaded"))
 }
@@ -217,7 +217,7 @@ func TestOverloadByABurstWithLongDeadlinesFailsNoneOfIt(t *testing.T) {
 
 func TestOverloadUnderAFixedLimitKeepsGoodput(t *testing.T) {
 	s := newLoadedStore(t, sim.Config{Reads: capacityOf(100, 0)})
-	l := s.load(s.clients("c", 1, app.WithStoreLimit(10), app.WithoutOverloadControl()), loadReadTwo).offer(150, 0, 8)
+	l := s.load(s.clients("c", 1, app.WithStoreLimit(10), app.WithoutOverloadControl()), loadReadEach(2)).offer(150, 0, 8)
 	s.finish()
 	require.Greater(t, l.goodput(4, 8), 0.9*50)
 }

@@ -8,7 +8,8 @@ import (
 )
 
 // A pool serves requests by priority and arrival, 2,000 small ones a second unless the day changes it. Like TiKV, it
-// rejects requests while its queue is full, and drops those that have waited beyond their time limit.
+// rejects requests while its queue is full, and drops those that have waited beyond their time limit. Gets of normal
+// priority are served however late, since a loaded TiKV merges them and starts their deadlines after the queue.
 type pool struct {
 	threads, limit, busy int
 	each                 time.Duration
@@ -28,6 +29,9 @@ func (r *rig) arrive(x *sim.Exchange) {
 	}
 	x.Hold()
 	j, latch := job{x, r.w.Now().Add(x.Header.MaxExecution), func() {}}, ""
+	if _, get := x.Request.(*ports.GetRequest); get && x.Header.Priority == ports.PriorityNormal {
+		j.expires = ports.Never
+	}
 	switch q := x.Request.(type) {
 	case *ports.PrewriteRequest:
 		latch = string(q.Mutations[0].Key)
