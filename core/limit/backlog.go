@@ -51,8 +51,8 @@ func (b *backlog) hasRoom(writes *window) bool {
 }
 
 // observe records the result of a rollback whose slot was just freed. The slot of one that has failed rests, since the
-// next would fail too. Slots are removed only while the store has a window for writes. Otherwise no caller suffers, and
-// a latency that merely varies would slow the backlog down.
+// next would fail too. Latency removes slots only while the store has a window for writes. Otherwise no caller suffers,
+// and a latency that merely varies would slow the backlog down. A short queue shows no latency, but rejects requests.
 func (b *backlog) observe(now ports.Instant, r *Request, res result, writes *window) {
 	b.endRests(now)
 	b.noteResult(now, r, res)
@@ -67,6 +67,8 @@ func (b *backlog) observe(now ports.Instant, r *Request, res result, writes *win
 	}
 	switch {
 	case !b.paced():
+	case res == resultRejected:
+		b.size = max(int(float64(b.size)/tolerance), minBacklog)
 	case writes.active() && latency > b.base*3/2+backlogTarget:
 		b.size = max(b.size-1, minBacklog)
 	case res == resultServed && b.waiting.Len() > 0 && latency <= b.base*3/2+maxTarget:

@@ -82,6 +82,14 @@ func TestBacklogShrinksOnlyAtAnOverloadedStore(t *testing.T) {
 	}
 }
 
+func TestBacklogShrinksWhileTheStoreRejectsRollbacks(t *testing.T) {
+	r := newBacklogRun(t, 5000)
+	r.run(3*time.Millisecond, time.Millisecond, nil)
+	require.Greater(t, r.backlog.size, backlogStart)
+	r.run(time.Second, time.Millisecond, &ports.RegionFault{Kind: ports.FaultServerIsBusy})
+	require.Equal(t, minBacklog, r.backlog.size)
+}
+
 func TestBacklogPollsAFollowerSlowly(t *testing.T) {
 	r := newBacklogRun(t, 5000)
 	r.run(time.Second, time.Millisecond, &ports.RegionFault{Kind: ports.FaultNotLeader})
