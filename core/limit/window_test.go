@@ -89,13 +89,13 @@ func TestTimeoutsOfOneRegionShrinkAWindowButCreateNone(t *testing.T) {
 }
 
 // The latency stays at two seconds while the requests in flight double.
-func TestFirstTrialReturnsToTheThroughputFromWhenTheDamageBegan(t *testing.T) {
+func TestFirstTrialReturnsToTheThroughputFromWhenTheMissesBegan(t *testing.T) {
 	var w window
 	start := ports.Instant(3 * time.Second)
 	for now := start; !w.active(); now = now.Add(time.Millisecond) {
-		require.Less(t, now.Sub(start), 2*minDamageTime)
+		require.Less(t, now.Sub(start), 2*minMissTime)
 		w.inFlight = 1000
-		if now.Sub(start) > minDamageTime/2 {
+		if now.Sub(start) > minMissTime/2 {
 			w.inFlight = 2000
 		}
 		r := Request{
