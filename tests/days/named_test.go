@@ -281,7 +281,8 @@ var days = []day{
 	// In a true overload, a share of the capacity must reach the callers.
 	{"overload of gets", 1, func(r *rig) {
 		r.reads.each = 16 * ms
-		r.calls("gets", get, sec).rate(100, 0, 1).rate(500, 1, 21).Need = 20 * 250 * 3 / 4
+		r.calls("", get, sec).rate(100, 0, 1).rate(500, 1, 8) // until the store has served the abandoned gets
+		r.calls("gets", get, sec).rate(500, 8, 28).Need = 20 * 250 * 3 / 4
 	}},
 	{"overload of transactions", 1, func(r *rig) {
 		r.writes.each = 10 * ms
@@ -298,8 +299,8 @@ var days = []day{
 	}},
 	{"overload after the capacity has fallen to a fiftieth", 1, func(r *rig) {
 		r.slowdown = func(*sim.Exchange) float64 { return 1 + 49*r.ramp(2, 2.001) }
-		r.calls("", get, sec).rate(1000, 0, 3).rate(300, 3, 6)
-		r.calls("gets", get, sec).rate(300, 6, 26).Need = 20 * 40 * 2 / 3
+		r.calls("", get, sec).rate(1000, 0, 3).rate(300, 3, 70) // the abandoned gets take about a minute
+		r.calls("gets", get, sec).rate(300, 70, 90).Need = 20 * 40 * 2 / 3
 	}},
 	{"overload of a slow disk", 1, func(r *rig) {
 		r.reads.each = 16 * ms
@@ -309,7 +310,8 @@ var days = []day{
 	{"overload that begins with a stall", 1, func(r *rig) {
 		r.reads.each = 16 * ms
 		r.slowdown = func(*sim.Exchange) float64 { return 1 + 200*(r.ramp(1, 1.001)-r.ramp(1.2, 1.201)) }
-		r.calls("gets", get, sec).rate(100, 0, 1).rate(500, 1, 25).Need = 20 * 250 * 2 / 3
+		r.calls("", get, sec).rate(100, 0, 1).rate(500, 1, 15)
+		r.calls("gets", get, sec).rate(500, 15, 35).Need = 20 * 250 * 2 / 3
 	}},
 	{"overload of a short queue", 1, func(r *rig) {
 		r.reads.limit = 32
