@@ -21,6 +21,8 @@ type runtimeOverlay interface {
 	SimGoroutineID() uint64
 	// SimEnv returns the environment of the caller's machine, or nil unless the caller's run has a host.
 	SimEnv() any
+	// SimSetLastWords sets the function, or nil, whose result is printed before a panic or os.Exit ends the process.
+	SimSetLastWords(func() string)
 }
 
 var overlay, hasOverlay = any(new(sync.Pool)).(runtimeOverlay)
@@ -39,6 +41,13 @@ type goRuntime interface {
 	// RunConcurrently leaves the rest of the run to Go's scheduler if a goroutine is kept from running, and reports
 	// whether one was.
 	RunConcurrently() bool
+	// TurnHolder returns the ID of the goroutine that got the last turn.
+	TurnHolder() uint64
+	// SetYield makes the run's goroutines yield before a Lock or a method of an atomic type, if another one can run and f
+	// returns true. skip is the number of frames between f and the caller of that method.
+	SetYield(f func(skip int) bool)
+	// KeepTurn exempts the caller from SetYield.
+	KeepTurn()
 	// End unlocks the mutexes that the run still holds, since those in packages' variables outlive it.
 	End()
 }
@@ -49,6 +58,9 @@ type plainRuntime struct{}
 func (plainRuntime) Kill([]unsafe.Pointer, bool) {}
 func (plainRuntime) AbandonMutexes()             {}
 func (plainRuntime) RunConcurrently() bool       { return false }
+func (plainRuntime) TurnHolder() uint64          { return 0 }
+func (plainRuntime) SetYield(func(int) bool)     {}
+func (plainRuntime) KeepTurn()                   {}
 func (plainRuntime) End()                        {}
 
 // seedRuntime seeds the caller's bubble if the test has the overlay.

@@ -3,6 +3,7 @@ package simtest
 import (
 	"cmp"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -34,6 +35,8 @@ type watchdog struct {
 	deadlock chan Failure
 	// suspicion receives a wait that seems endless, but that a timer outside the run may yet end.
 	suspicion chan Failure
+	// spin receives the call stack of a goroutine that has kept the run from making progress for turnTimeout.
+	spin chan string
 	// checks counts the checks of progress. It measures real time for code in the bubble.
 	checks atomic.Int64
 	quit   chan struct{}
@@ -50,7 +53,10 @@ func watch(name string, test Test) *watchdog {
 // stacks, after timeout without progress, unless a mutex explains the stall. It measures time by counting its checks,
 // so a pause of the whole process, as at a debugger's breakpoint, counts as a single check.
 func watchWith(timeout time.Duration, test Test, onHang func(stalled time.Duration, report string)) *watchdog {
-	d := &watchdog{quit: make(chan struct{}), deadlock: make(chan Failure, 1), suspicion: make(chan Failure, 1)}
+	d := &watchdog{
+		quit: make(chan struct{}), deadlock: make(chan Failure, 1), suspicion: make(chan Failure, 1),
+		spin: make(chan string, 1),
+	}
 	d.ended.Go(func() {
 		ticker := time.NewTicker(max(timeout/progressChecks, 1))
 		defer ticker.Stop()
@@ -67,8 +73,8 @@ func watchWith(timeout time.Duration, test Test, onHang func(stalled time.Durati
 			}
 			stalledChecks++
 			stalled, stacks := timeout*time.Duration(stalledChecks)/progressChecks, allStacks()
-			if stalled >= turnTimeout && d.goRuntime().RunConcurrently() {
-				d.concurrent.Store(true)
+			if stalled >= turnTimeout {
+				d.onLongTurn(stacks, test)
 			}
 			waiter, idle := d.mutexWaiter(stacks)
 			text := heldMutexText
@@ -98,6 +104,19 @@ func watchWith(timeout time.Duration, test Test, onHang func(stalled time.Durati
 	return d
 }
 
+// onLongTurn reports where the run spins, and leaves it to Go's scheduler if that lets another goroutine run.
+func (d *watchdog) onLongTurn(stacks string, test Test) {
+	if trace := d.spinner(stacks, test); trace != "" {
+		select {
+		case d.spin <- trace:
+		default:
+		}
+	}
+	if d.goRuntime().RunConcurrently() {
+		d.concurrent.Store(true)
+	}
+}
+
 const heldMutexText = "a goroutine waits here for a mutex whose holder is in a call of the client, sleeps or waits. " +
 	"Virtual time stands still while a goroutine waits for a mutex, so the holder cannot continue.\n" +
 	"Run the test with " + overlayCommand + " in place of go test, which lets time go on.\n" +
@@ -115,12 +134,22 @@ const unknownHangText = "Is a mutex held across a call of the client, or does so
 
 // explainHang returns the likely cause of a hang for which no waiting goroutine was found.
 func (d *watchdog) explainHang(stacks string, test Test) string {
-	for g := range d.goroutines(stacks) {
-		if g.inBubble && g.computes() {
-			return spinText + framesOf(g.frames, rootOf(test))
-		}
+	if trace := d.spinner(stacks, test); trace != "" {
+		return spinText + trace
 	}
 	return unknownHangText
+}
+
+// spinner returns the call stack of a goroutine of the run that does not block, or "". Under the overlay those that
+// wait for their turn are runnable too, so it prefers the one that has the turn.
+func (d *watchdog) spinner(stacks string, test Test) (trace string) {
+	holder := fmt.Sprintf("goroutine %d ", d.goRuntime().TurnHolder())
+	for g := range d.goroutines(stacks) {
+		if g.inBubble && g.computes() && (trace == "" || strings.HasPrefix(g.name, holder)) {
+			trace = framesOf(g.frames, rootOf(test))
+		}
+	}
+	return trace
 }
 
 // mutexWaiter returns the frames of a goroutine in the run's bubble that waits for a mutex, provided that no goroutine

@@ -8,6 +8,8 @@ import (
 
 // goroutineStack is one goroutine in a dump of all stacks.
 type goroutineStack struct {
+	// name is the header before its opening bracket, such as "goroutine 7 ".
+	name string
 	// state is the header after its opening bracket, such as "chan receive (durable), synctest bubble 1]:".
 	state  string
 	frames string
@@ -41,8 +43,8 @@ func (d *watchdog) goroutines(stacks string) iter.Seq[goroutineStack] {
 			if strings.Contains(frames, "simtest.watchWith") || strings.HasPrefix(frames, "os/signal.") {
 				continue
 			}
-			_, state, _ := strings.Cut(header, "[")
-			if !yield(goroutineStack{state: state, frames: frames, inBubble: strings.Contains(state, *bubble+"]")}) {
+			name, state, _ := strings.Cut(header, "[")
+			if !yield(goroutineStack{name, state, frames, strings.Contains(state, *bubble+"]")}) {
 				return
 			}
 		}

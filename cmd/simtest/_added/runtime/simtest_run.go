@@ -19,6 +19,8 @@ type SimRun struct {
 	busy, queued int
 	queue        guintptr
 	concurrent   bool
+	// holder is the ID of the last goroutine that got a turn.
+	holder uint64
 	// members lists the goroutines of starts, and reaped those that Reap has ended.
 	members, reaped *simMember
 }
@@ -29,6 +31,8 @@ type simGoroutine struct {
 	turn uint64
 	// unseeded keeps the goroutine from drawing from the seed.
 	unseeded bool
+	// keepsTurn keeps the goroutine from yielding at locks.
+	keepsTurn bool
 	// start is nil unless the goroutine belongs to a host. semaphore is the last one for which it has then waited.
 	start     *SimStart
 	semaphore *uint32

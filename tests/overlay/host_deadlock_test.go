@@ -1,0 +1,100 @@
+//go:build overlay
+
+package overlay
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/simtest"
+)
+
+// inBackground returns a test whose host runs functions that no request depends on.
+func inBackground(loops ...func()) func(*simtest.World) {
+	return func(w *simtest.World) {
+		w.Host("app", func(ctx context.Context) error {
+			for _, f := range loops {
+				go f()
+			}
+			return idle(ctx)
+		})
+		time.Sleep(5 * time.Second)
+	}
+}
+
+// requireDeadlock requires that the run fails, and names the line at which each function waits.
+func requireDeadlock(t *testing.T, loops ...func()) {
+	failed := trySeeds(t, sim.Config{}, 1, inBackground(loops...))
+	require.Len(t, failed, 1)
+	require.Contains(t, failed[0].Failures[0].Text, "wait for each other's mutexes")
+	require.Len(t, failed[0].Failures, 1+len(loops))
+	for _, f := range failed[0].Failures[1:] {
+		require.Contains(t, f.Trace, "host_deadlock_test.go")
+	}
+}
+
+// lockNested holds outer for some time, and then takes inner too.
+func lockNested(outer sync.Locker, d time.Duration, inner sync.Locker) {
+	outer.Lock()
+	defer outer.Unlock()
+	time.Sleep(d)
+	inner.Lock()
+	defer inner.Unlock()
+}
+
+func TestHostDeadlocksOnOppositeLockOrders(t *testing.T) {
+	var file, index sync.Mutex
+	requireDeadlock(t,
+		func() { lockNested(&file, time.Second, &index) },
+		func() { lockNested(&index, time.Second, &file) })
+}
+
+func TestHostDeadlocksInARingOfThree(t *testing.T) {
+	var a, b, c sync.RWMutex
+	requireDeadlock(t,
+		func() { lockNested(&a, time.Second, b.RLocker()) },
+		func() { lockNested(&b, time.Second, &c) },
+		func() { lockNested(c.RLocker(), time.Second, &a) })
+}
+
+func TestHostDeadlocksOnASecondReadLockBehindAWriter(t *testing.T) {
+	var settings sync.RWMutex
+	requireDeadlock(t, func() { lockNested(settings.RLocker(), 2*time.Second, settings.RLocker()) }, func() {
+		time.Sleep(time.Second)
+		settings.Lock()
+		defer settings.Unlock()
+	})
+}
+
+// At each look the two goroutines wait for each other, but a job ends each of these cycles after ten seconds.
+func TestHostWithASeriesOfBriefCyclesPasses(t *testing.T) {
+	requirePasses(t, sim.Config{}, 2, func(w *simtest.World) {
+		var file, index sync.Mutex
+		turn := make(chan struct{})
+		inBackground(func() {
+			for {
+				file.Lock()
+				time.AfterFunc(10*time.Second+time.Millisecond, file.Unlock)
+				turn <- struct{}{}
+				<-turn
+				index.Lock()
+				time.Sleep(time.Microsecond)
+				index.Unlock()
+			}
+		}, func() {
+			for range turn {
+				index.Lock()
+				turn <- struct{}{}
+				file.Lock()
+				time.Sleep(time.Microsecond)
+				file.Unlock()
+				index.Unlock()
+			}
+		})(w)
+	})
+}
