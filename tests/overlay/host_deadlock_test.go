@@ -4,6 +4,7 @@ package overlay
 
 import (
 	"context"
+	"net/http"
 	"sync"
 	"testing"
 	"time"
@@ -31,7 +32,7 @@ func inBackground(loops ...func()) func(*simtest.World) {
 func requireDeadlock(t *testing.T, loops ...func()) {
 	failed := trySeeds(t, sim.Config{}, 1, inBackground(loops...))
 	require.Len(t, failed, 1)
-	require.Contains(t, failed[0].Failures[0].Text, "wait for each other's mutexes")
+	require.Contains(t, failed[0].Failures[0].Text, "each other's mutexes")
 	require.Len(t, failed[0].Failures, 1+len(loops))
 	for _, f := range failed[0].Failures[1:] {
 		require.Contains(t, f.Trace, "host_deadlock_test.go")
@@ -96,5 +97,83 @@ func TestHostWithASeriesOfBriefCyclesPasses(t *testing.T) {
 				index.Unlock()
 			}
 		})(w)
+	})
+}
+
+// A liveness check ends the host before the test does.
+func TestDeadlockIsFoundBeforeTheHostExits(t *testing.T) {
+	failed := trySeeds(t, sim.Config{}, 1, func(w *simtest.World) {
+		w.Host("app", func(context.Context) error {
+			var file, index sync.Mutex
+			go lockNested(&file, time.Second, &index)
+			go lockNested(&index, time.Second, &file)
+			time.Sleep(3 * time.Minute)
+			return nil
+		})
+		time.Sleep(3*time.Minute + time.Second/2)
+	})
+	require.Len(t, failed, 1)
+	require.Contains(t, failed[0].Failures[0].Text, "each other's mutexes")
+	require.Contains(t, failed[0].Failures[1].Trace, "host_deadlock_test.go")
+}
+
+func TestDeadlockIsFoundInAShutdown(t *testing.T) {
+	failed := trySeeds(t, onlyKills, 40, func(w *simtest.World) {
+		w.Host("app", func(ctx context.Context) error {
+			go func() { _ = http.ListenAndServe(":80", answer("ok")) }()
+			<-ctx.Done()
+			var file, index sync.Mutex
+			go lockNested(&file, time.Second, &index)
+			lockNested(&index, time.Second, &file)
+			return nil
+		})
+		keepCalling(w, "http://app")
+	})
+	require.NotEmpty(t, failed)
+	for _, r := range failed {
+		require.Contains(t, r.Failures[0].Text, "each other's mutexes")
+	}
+}
+
+// dispatch hands read locks to jobs of ten seconds. With a writer in between, it seems to wait in a cycle.
+func dispatch(mu *sync.RWMutex) {
+	for {
+		mu.RLock()
+		time.AfterFunc(10*time.Second, mu.RUnlock)
+		time.Sleep(2 * time.Second)
+	}
+}
+
+func TestHostMayMissItsMockWhileACycleEnds(t *testing.T) {
+	requirePasses(t, sim.Config{}, 2, func(w *simtest.World) {
+		mock := &http.Server{Addr: ":80", Handler: answer("ok")}
+		go func() { _ = mock.ListenAndServe() }()
+		defer mock.Close()
+		w.Host("app", func(context.Context) (err error) {
+			var settings sync.RWMutex
+			go dispatch(&settings)
+			time.AfterFunc(time.Second, settings.Lock)
+			for err == nil {
+				time.Sleep(time.Second)
+				_, err = get("http://simtest")
+			}
+			return err
+		})
+		time.Sleep(3500 * time.Millisecond)
+	})
+}
+
+func TestCycleOutsideHostsMayEndWithTheContext(t *testing.T) {
+	withHost(t, func(w *simtest.World) {
+		var mu sync.RWMutex
+		go func() {
+			for range 2 {
+				mu.RLock()
+				context.AfterFunc(w.Context(), mu.RUnlock)
+				time.Sleep(2 * time.Second)
+			}
+		}()
+		time.AfterFunc(time.Second, func() { mu.Lock(); defer mu.Unlock() })
+		time.Sleep(3 * time.Second)
 	})
 }

@@ -23,7 +23,7 @@ func runChild(t *testing.T, process string, flags ...string) string {
 	require.NoError(t, err)
 	child := exec.Command(self, append(flags, "-test.run=^"+t.Name()+"$", "-process="+process)...)
 	child.Dir = t.TempDir()
-	child.Env = append(os.Environ(), "TMPDIR="+child.Dir)
+	child.Env = append(os.Environ(), "TMPDIR="+child.Dir, "SIMTEST_NOTICES=")
 	out, err := child.CombinedOutput()
 	require.Error(t, err, "%s", out)
 	return string(out)
@@ -46,7 +46,8 @@ func TestOnlyTheFailingSeedPrintsItsLogs(t *testing.T) {
 				return idle(ctx)
 			})
 			time.Sleep(10 * time.Second)
-			if seed == 3 {
+			w.Sometimes("planted", *process < len(ends))
+			if seed == 3 && *process < len(ends) {
 				ends[*process](w)
 			}
 		}))
@@ -59,5 +60,6 @@ func TestOnlyTheFailingSeedPrintsItsLogs(t *testing.T) {
 		require.NotContains(t, out, "hello from run 1")
 	}
 	require.Regexp(t, `(?s)hello from run 1.*hello from run 3`, runChild(t, "0", "-test.v"))
+	require.Regexp(t, `(?s)false in every run.*hello from run`, runChild(t, strconv.Itoa(len(ends))))
 	require.NotContains(t, runChild(t, "0", "-sim.seed=3"), "the hosts printed")
 }

@@ -4,57 +4,68 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/tikvx/tikvx/ports"
 )
 
 // deadlockTime is how long goroutines must wait for each other's mutexes to count as deadlocked. A cycle can end by
 // itself, because any goroutine may unlock a mutex.
 const deadlockTime = time.Minute
 
-// mutexWait is a call of Lock or RLock by the goroutine waiter, which the goroutine other keeps waiting.
-type mutexWait struct{ call, waiter, other uint64 }
+// cycleCheckInterval is the time between two looks at a cycle that is too young to count.
+const cycleCheckInterval = time.Second
 
-// checkDeadlock fails the run if goroutines wait for each other's mutexes, which the end of the hosts would hide. It
-// lets time pass only while they do. hs may be nil.
-func (hs *hosts) checkDeadlock() {
-	if hs == nil || len(hs.w.failures) > 0 {
+// checkDeadlock fails the run if goroutines of the hosts are deadlocked, and reports whether they are. It is called
+// before the end of a start would hide that.
+func (hs *hosts) checkDeadlock() bool {
+	w := hs.w
+	if len(w.failures) > 0 || !hs.hasCycle(deadlockTime) {
+		return false
+	}
+	w.fail("stuck", "goroutines of a host have waited for each other's mutexes for %v", deadlockTime)
+	w.reportMutexWaiters()
+	w.aborted = true
+	return true
+}
+
+// isUndecided reports whether a cycle that existed at the given time is still there, but is no deadlock yet.
+func (hs *hosts) isUndecided(since ports.Instant) bool {
+	return len(hs.w.failures) == 0 && hs.hasCycle(hs.w.sim.Now().Sub(since)) && !hs.hasCycle(deadlockTime)
+}
+
+// awaitCycles is called when the test has ended. It lets time pass until the current cycles have ended, or fail the run.
+// hs may be nil.
+func (hs *hosts) awaitCycles() {
+	if hs == nil {
 		return
 	}
 	w := hs.w
-	end := w.sim.Now().Add(deadlockTime)
-	for waits := hs.mutexWaits(); hasCycle(waits); {
-		if w.sim.Now() >= end {
-			w.fail("stuck", "goroutines still wait for each other's mutexes %v after the test has ended", deadlockTime)
-			w.FailNow()
-		}
-		w.faults.stand(w.main, w.sim.Now().Add(time.Second))
-		current := hs.mutexWaits() // a series of brief cycles is no deadlock
-		maps.DeleteFunc(waits, func(wait mutexWait, _ bool) bool { return !current[wait] })
+	hs.lingers = true
+	for since := w.sim.Now(); hs.isUndecided(since); {
+		w.faults.stand(w.main, w.sim.Now().Add(cycleCheckInterval))
+	}
+	if hs.checkDeadlock() {
+		w.FailNow()
 	}
 }
 
-// mutexWaits returns the set of current waits. It omits those for a goroutine's own mutex, which correct programs use
-// as a signal.
-func (hs *hosts) mutexWaits() map[mutexWait]bool {
-	waits := map[mutexWait]bool{}
-	hs.runtime.EachWait(func(call, waiter, other uint64) {
-		if waiter != other {
-			waits[mutexWait{call, waiter, other}] = true
+// hasCycle reports whether two or more goroutines have waited for each other for at least the given time. One that waits
+// for its own mutex does not count, since correct programs use such a mutex as a signal.
+func (hs *hosts) hasCycle(age time.Duration) (found bool) {
+	unseeded(func() {
+		awaited := map[uint64][]uint64{}
+		hs.runtime.EachWait(func(waiter, other uint64, waited int64) {
+			if waiter != other && time.Duration(waited) >= age {
+				awaited[waiter] = append(awaited[waiter], other)
+			}
+		})
+		isWaiting := func(id uint64) bool { return awaited[id] != nil }
+		isFree := func(_ uint64, others []uint64) bool { return !slices.ContainsFunc(others, isWaiting) }
+		for size := -1; size != len(awaited); {
+			size = len(awaited)
+			maps.DeleteFunc(awaited, isFree)
 		}
+		found = len(awaited) > 0
 	})
-	return waits
-}
-
-// hasCycle reports whether some goroutines wait for each other. It removes those that wait only for goroutines that do
-// not wait, until none is left to remove.
-func hasCycle(waits map[mutexWait]bool) bool {
-	awaited := map[uint64][]uint64{}
-	for wait := range waits {
-		awaited[wait.waiter] = append(awaited[wait.waiter], wait.other)
-	}
-	isWaiting := func(id uint64) bool { return awaited[id] != nil }
-	for size := -1; size != len(awaited); {
-		size = len(awaited)
-		maps.DeleteFunc(awaited, func(_ uint64, others []uint64) bool { return !slices.ContainsFunc(others, isWaiting) })
-	}
-	return len(awaited) > 0
+	return found
 }

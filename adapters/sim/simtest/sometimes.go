@@ -26,6 +26,8 @@ type condition struct {
 type conditions struct {
 	mu     sync.Mutex
 	byName map[string]condition
+	// printed is what the hosts have printed in the last run. It may show why a condition never holds.
+	printed string
 }
 
 func (cs *conditions) merge(list []condition) {
@@ -57,6 +59,10 @@ func (cs *conditions) judge(out reporter) {
 	for _, c := range cs.list() {
 		if !c.held {
 			out.Errorf("%s: %s", position(c.trace), c.name)
+			if cs.printed != "" {
+				out.Logf("%s", cs.printed)
+				cs.printed = ""
+			}
 		}
 	}
 }

@@ -31,8 +31,11 @@ type simGoroutine struct {
 	turn uint64
 	// unseeded keeps the goroutine from drawing from the seed.
 	unseeded bool
-	// keepsTurn keeps the goroutine from yielding at locks.
-	keepsTurn bool
+	// keepsTurn keeps the goroutine from yielding at locks. yielded is set while it waits for its turn after such a yield.
+	keepsTurn, yielded bool
+	// locks counts the goroutine's chances to yield at the virtual time lockedAt.
+	locks    int
+	lockedAt int64
 	// start is nil unless the goroutine belongs to a host. semaphore is the last one for which it has then waited.
 	start     *SimStart
 	semaphore *uint32

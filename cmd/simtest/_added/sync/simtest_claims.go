@@ -26,6 +26,9 @@ type simClaim struct {
 	state     int
 	goroutine uint64
 	lineage   unsafe.Pointer
+	// since is the virtual time of the call. onHost is set if the goroutine belongs to a host.
+	since  int64
+	onHost bool
 	// abandoned is set if the simulation has ended the goroutine.
 	abandoned bool
 	grant     uint32
@@ -61,7 +64,7 @@ func (r *simRun) claim(l simLock) *simClaim {
 		*r.link(l, c) = c.next // the mutex was overwritten, or unlocked outside the run
 	}
 	r.claimed++
-	c := &simClaim{simLock: l, number: r.claimed}
+	c := &simClaim{simLock: l, number: r.claimed, since: r.Now(), onHost: runtime.SimCallerStart() != nil}
 	c.goroutine, c.lineage = runtime.SimCaller()
 	*r.link(l, nil) = c
 	r.admit(l, false)
