@@ -34,8 +34,8 @@ func (q *standingQueue) noteBudget(budget time.Duration) {
 	q.shortestBudget = min(cmp.Or(q.shortestBudget, budget), cmp.Or(budget, q.shortestBudget))
 }
 
-// update adds a complete sample. While the latency hovers around the deadline, only some samples have misses. The others
-// add no time to them, but do not end them, or a mild overload would get no window.
+// update adds a complete sample. While the latency hovers around the deadline, only some samples have misses. The
+// others add no time to them, but do not end them, or a mild overload would get no window.
 func (q *standingQueue) update(now ports.Instant, s *sample) {
 	if !s.queued() {
 		*q = standingQueue{}

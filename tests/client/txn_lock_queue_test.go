@@ -108,8 +108,8 @@ func TestDeadlockIsDetectedBehindQueuedWaiters(t *testing.T) {
 	require.Equal(t, 1, deadlocks)
 }
 
-// maxBytesPerWaiter is the memory limit for one waiting transaction, including its simulator task. One that holds a lock
-// meanwhile also has a heartbeat.
+// maxBytesPerWaiter is the memory limit for one waiting transaction, including its simulator task. One that holds a
+// lock meanwhile also has a heartbeat.
 const maxBytesPerWaiter, maxBytesPerHolder = 6 << 10, 9 << 10
 
 // heapInUse returns the number of live heap bytes.

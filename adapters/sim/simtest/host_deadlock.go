@@ -33,8 +33,8 @@ func (hs *hosts) isUndecided(since ports.Instant) bool {
 	return len(hs.w.failures) == 0 && hs.hasCycle(hs.w.sim.Now().Sub(since)) && !hs.hasCycle(deadlockTime)
 }
 
-// awaitCycles is called when the test has ended. It lets time pass until the current cycles have ended, or fail the run.
-// hs may be nil.
+// awaitCycles is called when the test has ended. It lets time pass until the current cycles have ended, or fail the
+// run. hs may be nil.
 func (hs *hosts) awaitCycles() {
 	if hs == nil {
 		return
@@ -49,8 +49,8 @@ func (hs *hosts) awaitCycles() {
 	}
 }
 
-// hasCycle reports whether two or more goroutines have waited for each other for at least the given time. One that waits
-// for its own mutex does not count, since correct programs use such a mutex as a signal.
+// hasCycle reports whether two or more goroutines have waited for each other for at least the given time. One that
+// waits for its own mutex does not count, since correct programs use such a mutex as a signal.
 func (hs *hosts) hasCycle(age time.Duration) (found bool) {
 	unseeded(func() {
 		awaited := map[uint64][]uint64{}

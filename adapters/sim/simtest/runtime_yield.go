@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// yieldAtLocks lets the seed pick the next goroutine before the main module's code calls a Lock or a method of an atomic
-// type, if the run's mode says so. No virtual time passes. The world goroutine, which must be the caller, never yields.
-// Nor do the test and its tasks, since they may share variables without synchronization.
+// yieldAtLocks lets the seed pick the next goroutine before the main module's code calls a Lock or a method of an
+// atomic type, if the run's mode says so. No virtual time passes. The world goroutine, which must be the caller, never
+// yields. Nor do the test and its tasks, since they may share variables without synchronization.
 func (w *World) yieldAtLocks() {
 	if !w.mode.yields {
 		return
