@@ -196,7 +196,8 @@ func (w *Watch) onFeedEnded(now ports.Instant, store ports.StoreID, cause ports.
 		w.fail(sm.Failure{Code: sm.FailRejected, Cause: cause})
 	case ports.CauseNone, ports.CauseTimeout, ports.CauseConnection, ports.CauseClosed, ports.CauseMalformed,
 		ports.CauseNotFound, ports.CauseHung, ports.CauseOtherCluster:
-		w.notify(Notice{Kind: NoticeBroken, Store: store, Failure: &sm.Failure{Code: sm.FailDeadline, Cause: cause}})
+		f := sm.Failure{Code: sm.FailDeadline, Cause: cause, Text: "the stream from the store has ended"}
+		w.notify(Notice{Kind: NoticeBroken, Store: store, Failure: &f})
 		w.closeFeed(store, out)
 	}
 }

@@ -1,8 +1,11 @@
 package client_test
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+	"log/slog"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -41,6 +44,7 @@ func TestWatchRefusesStoresThatItWouldCrash(t *testing.T) {
 		require.ErrorIs(w, err, tikvx.ErrUnsupported)
 		for _, err := range db.Follow(w.Context(), jobRange, 0) {
 			require.ErrorContains(w, err, "TiKV 8.5.3 is too old for watches")
+			require.ErrorContains(w, err, "offline counts until PD has removed it")
 		}
 	})
 }
@@ -172,5 +176,23 @@ func TestWatchNoticesTheGCOfClientGo(t *testing.T) {
 		time.Sleep(time.Second)
 		w.Do((*sim.World).Compact)
 		require.ErrorIs(w, watchError(w, db, after), tikvx.ErrTooOld)
+	})
+}
+
+func TestFeedOfACrashedStoreIsNotLoggedAsATimeout(t *testing.T) {
+	t.Parallel()
+	runAtEpoch(t, sim.Config{}, func(w *simtest.World, _ *tikvx.Client) {
+		var log bytes.Buffer
+		db := w.Client("watcher", tikvx.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
+		w.Go("crash", func(context.Context) error {
+			time.Sleep(5 * time.Second)
+			w.Do(func(s *sim.World) { s.Crash(1) })
+			return nil
+		})
+		require.ErrorIs(w, watchError(w, db, freshTS(w, db)), context.DeadlineExceeded)
+		w.NoErr(db.Close(w.Context()))
+		line := regexp.MustCompile(".*feed from a store has ended.*").FindString(log.String())
+		require.Contains(w, line, "the stream from the store has ended")
+		require.NotContains(w, line, "deadline")
 	})
 }
