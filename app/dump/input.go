@@ -9,6 +9,7 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"strings"
 
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/internal/dumpfile"
@@ -128,9 +129,32 @@ func decompress(r io.Reader) (io.Reader, error) {
 		return gzip.NewReader(buffered)
 	case errors.Is(err, io.EOF):
 		return bytes.NewReader(magic), nil
-	default:
+	case err != nil:
 		return buffered, err
 	}
+	if name := otherCompression(buffered); name != "" {
+		return nil, formatError(0, "the input is compressed with %s, but only gzip is read; pipe it through %[1]s -dc", name)
+	}
+	return buffered, nil
+}
+
+// otherCompression returns the name of the program that has compressed the input, or "". The caller has peeked at two
+// bytes. Text from a pipe waits for further bytes only if it begins like such a format.
+func otherCompression(r *bufio.Reader) string {
+	start, _ := r.Peek(2)
+	switch first := string(start); first {
+	case "\xfd7", "\x28\xb5", "BZ":
+		start, _ = r.Peek(10) // the next read returns the error again
+	}
+	switch text := string(start); {
+	case strings.HasPrefix(text, "\xfd7zXZ\x00"):
+		return "xz"
+	case strings.HasPrefix(text, "\x28\xb5\x2f\xfd"):
+		return "zstd"
+	case strings.HasPrefix(text, "BZh") && strings.HasSuffix(text, "1AY&SY"):
+		return "bzip2"
+	}
+	return ""
 }
 
 // inputError converts the errors of decompression, text decoding and rows into a FormatError.
