@@ -16,8 +16,11 @@
 //     variables and here-documents work. Lines that set up a clone (make, git, go, cd) are left out.
 //   - Each page has its own scratch folder and its own empty clusters. Files and keys last until the end of the page,
 //     variables until the end of the block.
-//   - Each address, such as 127.0.0.1:2379 or new-pd:2379, stands for a cluster of "tikvx serve". TIKVX_PD is set to
-//     that of 127.0.0.1:2379. A block that uses raw keys gets separate clusters.
+//   - Each address, such as 127.0.0.1:2379 or new-pd:2379, stands for a cluster of "tikvx serve". A block that uses
+//     raw keys gets separate clusters.
+//   - TIKVX_PD names the cluster at 127.0.0.1:2379 only after the page has mentioned that variable, and for a command
+//   in
+//     running text.
 //   - A "tikvx serve" line in a block replaces the cluster at its address, unless it has --faults.
 //   - Prompts are confirmed, and "gc" is a dry run.
 //   - A command in running text is run too, unless it is only a command's name or has a placeholder such as FILE.
@@ -182,6 +185,8 @@ type pageRun struct {
 	path, folder string
 	// clusters has the endpoints of the clusters that were started.
 	clusters map[clusterName]string
+	// knowsPD is that of the current block.
+	knowsPD bool
 
 	// real lists the real clusters. backup is the folder of the last backup service, as the page names it. mustWait is
 	// set from the start of a service until the other clients have worked beside it.
@@ -217,6 +222,7 @@ func kindOf(text string) clusterName {
 func (r *pageRun) run(b block) string {
 	var out, script string
 	kind := kindOf(b.text)
+	r.knowsPD = b.knowsPD
 	for line := range strings.Lines(strings.ReplaceAll(b.text, "\\\n", " ")) {
 		switch line = strings.TrimSuffix(line, "\n"); {
 		case servePattern.MatchString(line):
@@ -289,7 +295,11 @@ func (r *pageRun) command(text string, kind clusterName) *exec.Cmd {
 	}
 	script = strings.ReplaceAll(r.withOwnFolder(script), "go run ./", "go -C "+shellQuote(root)+" run ./")
 	cmd := shellCommand(r.t, r.folder, r.path, "bash -e -o pipefail -c "+shellQuote(script))
-	cmd.Env = append(cmd.Env, endpointsVariable+"="+r.endpoint(kind.at(documentedEndpoint)))
+	endpoint := ""
+	if r.knowsPD {
+		endpoint = r.endpoint(kind.at(documentedEndpoint))
+	}
+	cmd.Env = append(cmd.Env, endpointsVariable+"="+endpoint)
 	return cmd
 }
 
