@@ -125,7 +125,7 @@ func (f *flashbackFlags) begin(t *target) (flashbackRun, error) {
 		return nil, err
 	}
 	// Check that the job file is writable first: a job that cannot be saved would leave its GC barrier for an hour.
-	probe, err := createPartial(f.path)
+	probe, err := createPartial(f.path, ownerOnly)
 	if err == nil {
 		err = cmp.Or(probe.Close(), os.Remove(probe.Name()))
 	}
@@ -247,7 +247,7 @@ func writeJobFile(path string, j storedFlashback) error {
 	if err != nil {
 		return err
 	}
-	file, err := createPartial(path)
+	file, err := createPartial(path, ownerOnly)
 	if err != nil {
 		return err
 	}

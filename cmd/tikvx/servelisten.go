@@ -66,7 +66,9 @@ func (f *serveListenFlags) start(t *target, world *sim.World) (*serve.Cluster, e
 	switch {
 	case errors.Is(err, serve.ErrConfig):
 		return nil, usageError(strings.TrimPrefix(err.Error(), serve.ErrConfig.Error()+": "))
-	case errors.Is(err, syscall.EADDRINUSE) && f.storePorts == "":
+	case errors.Is(err, syscall.EADDRINUSE) && strings.HasPrefix(err.Error(), "serve: store "):
+		return nil, fmt.Errorf("%w; give other --store-ports, or none to pick free ports", err)
+	case errors.Is(err, syscall.EADDRINUSE):
 		free := net.JoinHostPort(host, "0")
 		return nil, fmt.Errorf("%s is in use by another program; use --listen %s to pick a free port", f.pd, free)
 	case err != nil:

@@ -234,6 +234,11 @@ func TestServe(t *testing.T) {
 		status, _, taken := call(t, "serve", "--listen", pd)
 		require.Equal(t, 5, status)
 		require.Equal(t, "tikvx: "+pd+" is in use by another program; use --listen 127.0.0.1:0 to pick a free port\n", taken)
+		_, port, _ := strings.Cut(pd, ":")
+		_, _, taken = call(t, "serve", "--listen", pd, "--stores", "1", "--store-ports", port)
+		require.Contains(t, taken, "use --listen 127.0.0.1:0")
+		_, _, taken = call(t, "serve", "--listen", "127.0.0.1:0", "--stores", "1", "--store-ports", port)
+		require.Contains(t, taken, "give other --store-ports")
 
 		require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
 		rest, err := io.ReadAll(out)

@@ -1,0 +1,137 @@
+//go:build unix
+
+package main
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/serve"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// twoRegions serves a cluster with 2,000 keys in two regions.
+func twoRegions(t *testing.T) *serve.Cluster {
+	world, err := sim.New(sim.Config{Epoch: time.Now().UnixMilli(), Splits: [][]byte{[]byte("u/1000")}})
+	require.NoError(t, err)
+	c, err := serve.Start(world, serve.Config{})
+	require.NoError(t, err)
+	t.Cleanup(c.Close)
+	var rows strings.Builder
+	rows.WriteString("key,value\n")
+	for i := range 2000 {
+		fmt.Fprintf(&rows, "u/%04d,value\n", i)
+	}
+	status, _, stderr := callWith(t, rows.String(), "load", "--pd", c.PD())
+	require.Equal(t, statusOK, status, stderr)
+	return c
+}
+
+// stallSecondRegion drops the scans of the second region. The channel is closed at the first one.
+func stallSecondRegion(c *serve.Cluster) <-chan struct{} {
+	stalled := make(chan struct{})
+	notify := sync.OnceFunc(func() { close(stalled) })
+	c.Do(func(w *sim.World) {
+		w.Intercept(ports.VerbScan, func(x *sim.Exchange) {
+			if string(x.Request.(*ports.ScanRequest).Range.Start) >= "u/1000" {
+				x.Drop()
+				notify()
+			}
+		})
+	})
+	return stalled
+}
+
+// terminateHalfway runs a command, and sends it SIGTERM when it has reached the second region.
+func terminateHalfway(t *testing.T, args ...string) (stderr string) {
+	c := twoRegions(t)
+	stalled := stallSecondRegion(c)
+	var messages strings.Builder
+	cmd := process(t, append(args, "--pd", c.PD())...)
+	cmd.Stderr = &messages
+	require.NoError(t, cmd.Start())
+	<-stalled
+	require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
+	require.Error(t, cmd.Wait())
+	return messages.String()
+}
+
+func TestFailedScanLeavesNoFileUnderTheFinalName(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "monday.jsonl")
+	stderr := terminateHalfway(t, "scan", "--all", "--json", "-o", path)
+	require.NoFileExists(t, path)
+	require.Contains(t, stderr, path+" was not created; the incomplete output is in "+path+".partial\n")
+}
+
+func TestFailedDumpLeavesNoFile(t *testing.T) {
+	t.Parallel()
+	path := existingBackup(t)
+	terminateHalfway(t, "dump", "-o", path)
+	terminateHalfway(t, "dump", "-o", path+"-monday.gz")
+	requireDirectory(t, path, map[string]string{"backup": "old"})
+}
+
+func TestNewOutputHasOrdinaryPermissions(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	cli{t: t, pd: cluster(t, sim.Config{})}.expect("", "scan", "-o", filepath.Join(dir, "scan"))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "other"), nil, 0o666))
+	scan, err := os.Stat(filepath.Join(dir, "scan"))
+	require.NoError(t, err)
+	other, err := os.Stat(filepath.Join(dir, "other"))
+	require.NoError(t, err)
+	require.Equal(t, other.Mode(), scan.Mode())
+}
+
+// GNU timeout sends SIGTERM to its child, and then to its process group. Here the second signal comes while the dump
+// removes its GC barrier.
+func TestSecondSIGTERMDoesNotEndTheCleanup(t *testing.T) {
+	t.Parallel()
+	c := twoRegions(t)
+	stalled := stallSecondRegion(c)
+	dump := process(t, "dump", "--pd", c.PD())
+	require.NoError(t, dump.Start())
+	<-stalled
+	var again sync.Once
+	c.Do(func(w *sim.World) {
+		w.InterceptPD(func(x *sim.PDExchange) {
+			if x.Admin == nil {
+				return
+			}
+			again.Do(func() { _ = dump.Process.Signal(syscall.SIGTERM) })
+			x.Delay(200 * time.Millisecond)
+		})
+	})
+	require.NoError(t, dump.Process.Signal(syscall.SIGTERM))
+	require.Error(t, dump.Wait())
+	again.Do(func() { t.Error("the second signal was not sent") })
+	require.Equal(t, statusOfSignal(syscall.SIGTERM), dump.ProcessState.ExitCode())
+	cli{t: t, pd: c.PD()}.expect("", "barriers", "--json")
+}
+
+func TestDeletionOnAFullDiskNamesTheFlag(t *testing.T) {
+	t.Parallel()
+	c := twoRegions(t)
+	c.Do(func(w *sim.World) {
+		for _, s := range w.Stores() {
+			w.SetDisk(s.ID, sim.DiskAlmostFull)
+		}
+	})
+	for _, args := range [][]string{{"del", "u/0001"}, {"delete-range", "--prefix", "u/", "--yes"}} {
+		status, _, stderr := call(t, append(args, "--timeout", "500ms", "--pd", c.PD())...)
+		require.NotEqual(t, statusOK, status)
+		require.Contains(t, stderr, "delete-range --allow-disk-full")
+	}
+	status, _, stderr := call(t, "delete-range", "--prefix", "u/", "--allow-disk-full", "--yes", "--pd", c.PD())
+	require.Equal(t, statusOK, status, stderr)
+}
