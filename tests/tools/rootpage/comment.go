@@ -18,13 +18,17 @@ func (p *page) typeDoc(d *declaration) (string, error) {
 	if p.rootName(original) != d.name {
 		return doc + "\nIt is another name for [" + p.rootName(original) + "].\n", nil
 	}
-	code, err := p.typeDecl(original)
+	shown := *original
+	if strings.HasPrefix(folders[original.pkg], "core/") { // users know such a type only by its alias
+		shown.symbol = d.symbol
+	}
+	code, err := p.typeDecl(&shown)
 	if err != nil {
 		return "", err
 	}
 	if code != "" {
 		// An indented block directly after a list or after code would become part of that block.
-		doc += "\n" + p.link(original.symbol) + " is declared as:\n\n" + indent(code)
+		doc += "\n" + p.link(shown.symbol) + " is declared as:\n\n" + indent(code)
 	}
 	for _, group := range groupsOf(d.name) {
 		if group.title == "" {
@@ -43,7 +47,8 @@ func (p *page) typeDoc(d *declaration) (string, error) {
 	return doc, nil
 }
 
-var filteredNote = regexp.MustCompile(`\s*// contains filtered or unexported .*`)
+// filteredNote matches what a declaration shows only to maintainers: go/format's note, and the tags of fingerprints.
+var filteredNote = regexp.MustCompile("\\s*// contains filtered or unexported .*| +`fp:.*`")
 
 // typeDecl returns the exported part of a type's declaration. It returns "" for a struct or interface that has only
 // unexported members.

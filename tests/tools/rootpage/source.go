@@ -12,7 +12,9 @@ import (
 const module = "github.com/tikvx/tikvx"
 
 // folders maps the names of the source packages to their folders in the module.
-var folders = map[string]string{"app": "app", "ports": "ports", "drive": "app/drive"}
+var folders = map[string]string{
+	"app": "app", "ports": "ports", "drive": "app/drive", "watch": "core/watch", "limit": "core/limit",
+}
 
 // A symbol identifies a declaration in a source package. The name of a method has the form "Type.Method".
 type symbol struct{ pkg, name string }
