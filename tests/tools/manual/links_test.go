@@ -1,4 +1,4 @@
-package tikvx_test
+package manual_test
 
 import (
 	"os"

@@ -1,4 +1,4 @@
-package tikvx_test
+package manual_test
 
 import (
 	"os"
@@ -11,6 +11,14 @@ import (
 
 	"github.com/tikvx/tikvx/tests/tools/manual"
 )
+
+// TestMain lets the tests name files by their paths in the repository.
+func TestMain(m *testing.M) {
+	if err := os.Chdir("../../.."); err != nil {
+		panic(err)
+	}
+	os.Exit(m.Run())
+}
 
 // pages returns the paths of the project's Markdown documents.
 func pages(t *testing.T) []string {
