@@ -63,13 +63,21 @@ func TestOldJobsAreDoneOnceWhileTheyMove(t *testing.T) {
 	})
 }
 
-func TestOldJobsMoveInBatches(t *testing.T) {
+func TestOldJobsMoveWhileNewOnesAreAdded(t *testing.T) {
 	result := simtest.Try(t, sim.Config{}, 1, func(w *simtest.World, db *tikvx.Client) {
-		jobs := addOldJobs(w, db, 250)
-		w.NoErr(New(db).MoveOldJobs(w.Context()))
-		var did []Job
-		w.NoErr(Work(w.Context(), New(db), "ada", func(job Job) { did = append(did, job) }))
-		require.ElementsMatch(w, jobs, did)
+		queue, added, moved := New(db), len(addOldJobs(w, db, 200)), false
+		w.Go("producer", func(ctx context.Context) (err error) {
+			for ; !moved && err == nil; added++ {
+				err = queue.Add(ctx, numberedJob(added))
+			}
+			return err
+		})
+		w.NoErr(queue.MoveOldJobs(w.Context()))
+		moved = true
+		w.Wait()
+		pending, _, _, err := queue.Count(w.Context())
+		w.NoErr(err)
+		require.Equal(w, added, pending)
 	})
 	require.False(t, result.Failed(), "%v", result.Failures)
 }
