@@ -143,13 +143,13 @@ func decompress(r io.Reader) (io.Reader, error) {
 func otherCompression(r *bufio.Reader) string {
 	start, _ := r.Peek(2)
 	switch first := string(start); first {
-	case "\xfd7", "\x28\xb5", "BZ":
+	case "\xfd7", "\x28\xb5", "P*", "BZ":
 		start, _ = r.Peek(10) // the next read returns the error again
 	}
 	switch text := string(start); {
 	case strings.HasPrefix(text, "\xfd7zXZ\x00"):
 		return "xz"
-	case strings.HasPrefix(text, "\x28\xb5\x2f\xfd"):
+	case strings.HasPrefix(text, "\x28\xb5\x2f\xfd"), strings.HasPrefix(text, "P*M\x18"): // pzstd begins with the latter
 		return "zstd"
 	case strings.HasPrefix(text, "BZh") && strings.HasSuffix(text, "1AY&SY"):
 		return "bzip2"

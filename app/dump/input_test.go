@@ -245,6 +245,7 @@ func TestDefectIsReportedWithLineAndCause(t *testing.T) {
 		{packed[:len(packed)-9], "the dump is incomplete"},
 		{"\xfd7zXZ\x00\x00\x04\xe6\xd6\xb4", "compressed with xz, but only gzip is read; pipe it through xz -dc"},
 		{"\x28\xb5\x2f\xfd\x24\x00", "compressed with zstd"},
+		{"P*M\x18\x04\x00\x00\x00", "compressed with zstd"},
 		{"BZh91AY&SY\xc1\xc0\x80", "compressed with bzip2"},
 		{packed[:len(packed)-8] + "\x00\x00\x00\x00" + packed[len(packed)-4:], "the compressed data is damaged"},
 	} {

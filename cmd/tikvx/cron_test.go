@@ -73,6 +73,27 @@ func TestFailedScanLeavesNoFileUnderTheFinalName(t *testing.T) {
 	require.Contains(t, stderr, path+" was not created; the incomplete output is in "+path+".partial\n")
 }
 
+func TestFailedScanLeavesNoFileBehindADanglingLink(t *testing.T) {
+	t.Parallel()
+	link := filepath.Join(t.TempDir(), "latest")
+	require.NoError(t, os.Symlink("monday", link))
+	terminateHalfway(t, "scan", "--all", "-o", link)
+	_, err := os.Stat(link)
+	require.ErrorIs(t, err, os.ErrNotExist)
+
+	status, _, stderr := call(t, "scan", "-o", link, "--pd", cluster(t, sim.Config{}))
+	require.Equal(t, statusOK, status)
+	require.Contains(t, stderr, "monday.partial is left from another run")
+	require.FileExists(t, filepath.Join(filepath.Dir(link), "monday"))
+}
+
+func TestNewOutputMayHaveTheLongestName(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), strings.Repeat("x", 255))
+	cli{t: t, pd: cluster(t, sim.Config{})}.expect("", "scan", "-o", path)
+	requireDirectory(t, path, map[string]string{filepath.Base(path): ""})
+}
+
 func TestFailedDumpLeavesNoFile(t *testing.T) {
 	t.Parallel()
 	path := existingBackup(t)
