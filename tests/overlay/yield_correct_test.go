@@ -171,3 +171,20 @@ func TestYieldSharedFlight(t *testing.T) {
 		}
 	})
 }
+
+func TestYieldLetsAGoroutinePollForATask(t *testing.T) {
+	inTasks(t, func(*simtest.World) func(func()) {
+		return func(func()) {
+			var ready atomic.Bool
+			var polls sync.WaitGroup
+			polls.Go(func() {
+				for !ready.Load() {
+					runtime.Gosched()
+				}
+			})
+			runtime.Gosched()
+			ready.Store(true)
+			polls.Wait()
+		}
+	})
+}

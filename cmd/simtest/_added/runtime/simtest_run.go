@@ -21,6 +21,8 @@ type SimRun struct {
 	concurrent   bool
 	// holder is the ID of the last goroutine that got a turn.
 	holder uint64
+	// reserved is the number of further turns that go only to goroutines that can yield; see [SimRun.selectNext].
+	reserved int
 	// members lists the goroutines of starts, and reaped those that Reap has ended.
 	members, reaped *simMember
 }
@@ -31,8 +33,8 @@ type simGoroutine struct {
 	turn uint64
 	// unseeded keeps the goroutine from drawing from the seed.
 	unseeded bool
-	// keepsTurn keeps the goroutine from yielding at locks. yielded is set while it waits for its turn after such a yield.
-	keepsTurn, yielded bool
+	// keepsTurn keeps the goroutine from yielding at locks.
+	keepsTurn bool
 	// locks counts the goroutine's chances to yield at the virtual time lockedAt.
 	locks    int
 	lockedAt int64
