@@ -146,9 +146,6 @@ func dispatch(mu *sync.RWMutex) {
 
 func TestHostMayMissItsMockWhileACycleEnds(t *testing.T) {
 	requirePasses(t, sim.Config{}, 2, func(w *simtest.World) {
-		mock := &http.Server{Addr: ":80", Handler: answer("ok")}
-		go func() { _ = mock.ListenAndServe() }()
-		defer mock.Close()
 		w.Host("app", func(context.Context) (err error) {
 			var settings sync.RWMutex
 			go dispatch(&settings)
@@ -159,6 +156,9 @@ func TestHostMayMissItsMockWhileACycleEnds(t *testing.T) {
 			}
 			return err
 		})
+		mock := &http.Server{Addr: ":80", Handler: answer("ok")}
+		go func() { _ = mock.ListenAndServe() }()
+		defer mock.Close()
 		time.Sleep(3500 * time.Millisecond)
 	})
 }
