@@ -232,14 +232,16 @@ func secondariesScenarios() []ruleScenario {
 	return []ruleScenario{c.with(Crash, Expire)}
 }
 
-// claimScenarios have two batches that meet the expired locks of one async commit, and compete for its recovery.
+// claimScenarios have two batches that meet the expired locks of one async commit, and compete for its recovery. They
+// do so only with the fault Expire: otherwise locks expire while both wait, and one wakes only after the other has
+// ended.
 func claimScenarios() []ruleScenario {
 	list := []ruleScenario{
-		inTwoRegions("claims of a commit", "", writer("ab"), program("rival", Write.on("ab"))).with(Crash),
-		inTwoRegions("claims of a lock call", "", writer("ab"), program("locker", Lock.on("ab"))).with(Crash),
+		inTwoRegions("claims of a commit", "", writer("ab"), program("rival", Write.on("ab"))).with(Crash, Expire),
+		inTwoRegions("claims of a lock call", "", writer("ab"), program("locker", Lock.on("ab"))).with(Crash, Expire),
 	}
 	for i := range list {
-		list[i].claims, list[i].large = true, true
+		list[i].claims, list[i].large, list[i].pairs = true, true, [][2]Fault{{Crash, Expire}}
 	}
 	return list
 }
