@@ -132,29 +132,31 @@ func decompress(r io.Reader) (io.Reader, error) {
 	case err != nil:
 		return buffered, err
 	}
-	if name := otherCompression(buffered); name != "" {
-		return nil, formatError(0, "the input is compressed with %s, but only gzip is read; pipe it through %[1]s -dc", name)
-	}
-	return buffered, nil
+	return buffered, rejectOtherCompression(buffered)
 }
 
-// otherCompression returns the name of the program that has compressed the input, or "". The caller has peeked at two
-// bytes. Text from a pipe waits for further bytes only if it begins like such a format.
-func otherCompression(r *bufio.Reader) string {
-	start, _ := r.Peek(2)
-	switch first := string(start); first {
+// rejectOtherCompression returns an error if xz, zstd or bzip2 has compressed the input, or if reading it fails. The
+// caller has peeked at two bytes. Text from a pipe waits for further bytes only if it begins like such a format.
+func rejectOtherCompression(r *bufio.Reader) error {
+	start, err := r.Peek(2)
+	switch string(start) {
 	case "\xfd7", "\x28\xb5", "P*", "BZ":
-		start, _ = r.Peek(10) // the next read returns the error again
+		start, err = r.Peek(10)
 	}
+	name := ""
 	switch text := string(start); {
+	case err != nil && !errors.Is(err, io.EOF): // Peek has consumed it, so no later read may return it
+		return err
 	case strings.HasPrefix(text, "\xfd7zXZ\x00"):
-		return "xz"
+		name = "xz"
 	case strings.HasPrefix(text, "\x28\xb5\x2f\xfd"), strings.HasPrefix(text, "P*M\x18"): // pzstd begins with the latter
-		return "zstd"
+		name = "zstd"
 	case strings.HasPrefix(text, "BZh") && strings.HasSuffix(text, "1AY&SY"):
-		return "bzip2"
+		name = "bzip2"
+	default:
+		return nil
 	}
-	return ""
+	return formatError(0, "the input is compressed with %s, but only gzip is read; pipe it through %[1]s -dc", name)
 }
 
 // inputError converts the errors of decompression, text decoding and rows into a FormatError.

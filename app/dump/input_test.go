@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/iotest"
 	"unicode/utf16"
 
 	"github.com/stretchr/testify/require"
@@ -201,6 +202,12 @@ func TestRowCodecAgreesWithEncodingJSON(t *testing.T) {
 		require.Equal(t, p, got)
 		checkRow(t, slices.Insert(line, random.IntN(len(line)), []byte(inserts[random.IntN(len(inserts))])...))
 	}
+}
+
+// A stream may report its failure only once, and then seem to have ended.
+func TestReadErrorWithinTheFirstBytesIsNotLost(t *testing.T) {
+	_, err := decompress(iotest.TimeoutReader(strings.NewReader("BZ,1\n")))
+	require.ErrorIs(t, err, iotest.ErrTimeout)
 }
 
 func TestDefectIsReportedWithLineAndCause(t *testing.T) {
