@@ -77,6 +77,36 @@ func TestTranscriptOfRunReplaysUnderCheck(t *testing.T) {
 	require.Equal(t, r.Hash, again.Hash)
 }
 
+// The client retries a cancelled commit until its deadline, and a cut-off can lose all of these attempts.
+func TestCancelledCommitThatACutOffLosesIsNotStuck(t *testing.T) {
+	for _, opts := range [][]app.ClientOption{nil, {app.FastCommits()}} {
+		passUnder(t, sim.FaultCutOff, func(w *World, _ *app.Client) {
+			db := w.Client("patient", append(opts, app.WithDefaultTimeout(time.Hour))...)
+			w.Go("ada", func(ctx context.Context) error {
+				distant, cancel := context.WithTimeout(ctx, 10*time.Minute)
+				defer cancel()
+				for i, ctx := range []context.Context{distant, context.Background(), distant, context.Background()} {
+					call, cancel := context.WithCancel(ctx)
+					time.AfterFunc(time.Second, cancel)
+					w.Sometimes("unknown", app.OutcomeOf(write(call, db, fmt.Sprint(i))) == app.Unknown)
+				}
+				return nil
+			})
+		})
+	}
+}
+
+func TestCancelledCommitThatTheTestHoldsIsStuck(t *testing.T) {
+	r := Try(t, sim.Config{}, 1, func(w *World, db *app.Client) {
+		w.Intercept(ports.VerbCommit, func(x *sim.Exchange) { x.Hold() })
+		ctx, cancel := context.WithTimeout(w.Context(), time.Hour)
+		time.AfterFunc(time.Second, cancel)
+		require.Equal(w, app.Unknown, app.OutcomeOf(write(ctx, db, "k")))
+	})
+	require.Len(t, r.Failures, 1)
+	require.Contains(t, r.Failures[0].Text, "client 1 was not closed")
+}
+
 func TestCutOffFailsCallsWhateverTheirDeadline(t *testing.T) {
 	for _, timeout := range []time.Duration{0, time.Second, 3 * time.Minute} {
 		passUnder(t, sim.FaultCutOff, func(w *World, db *app.Client) {

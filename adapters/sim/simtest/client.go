@@ -26,6 +26,9 @@ type client struct {
 	// cutOff is nil unless the client is cut off. suspendedUntil is the end of its suspension.
 	cutOff         *cutOff
 	suspendedUntil ports.Instant
+	// retriesLostCommit is set once a call whose commit a fault keeps losing has been cancelled. The client retries that
+	// commit until the call's deadline, however distant, and Close waits for it.
+	retriesLostCommit bool
 	// lateSender is the actor whose next answered call releases the request that the uplink holds back, or nil.
 	lateSender *actor
 	// callers lists the tasks that have called the client, in a search of all orders.
