@@ -256,6 +256,14 @@ var days = []day{
 		r.calls("", get, sec).rate(150, 0, 20)
 		r.calls("gets", get, sec).rate(150, 20, 25)
 	}},
+	{"an overload, and then slow spells within the deadline", 1, func(r *rig) {
+		r.reads.each, r.reads.threads = 20*ms, 2
+		r.latency = func(*sim.Exchange) time.Duration {
+			return r.about(500*ms, r.now() >= 20 && math.Mod(r.now()-20, 3) < 2.1)
+		}
+		r.calls("", get, sec).rate(50, 0, 1).rate(200, 1, 20)
+		r.calls("gets", get, sec).rate(50, 20, 80).Need = 60 * 50 * 97 / 100
+	}},
 	{"reads slow to 1.8 s, and few callers have deadlines", 1, func(r *rig) {
 		r.latency = func(*sim.Exchange) time.Duration { return r.about(seconds(1.8*r.ramp(1, 6)), true) }
 		r.calls("job", get, noDeadline).rate(100, 0, 25)
