@@ -11,8 +11,8 @@ import (
 //
 // Claims keep their order until one of them runs out of time. That proves that the queue is too long for deadlines
 // like its own. In the order of arrival, each such request would now be sent at its last moment, and many would come
-// too late. So for a while they yield to newer ones once they have waited for an eighth of their time. Claims with
-// much longer deadlines keep their place.
+// too late. So for a while they yield to newer ones once they have waited for a small share of their time. Claims
+// with much longer deadlines keep their place.
 type queue struct {
 	claimHeap
 	// behind describes, for each rank, the claims that have recently run out of time.
@@ -24,6 +24,10 @@ type queue struct {
 	granted SlotClaim
 	shed    uint64
 }
+
+// yieldShare divides a claim's time into the wait after which it yields. Every request of a transaction waits that long
+// behind the new claims, and then in the store, so the share is much smaller than the store's ([budgetShare]).
+const yieldShare = 32
 
 // next returns the claim to grant, or nil. latency is how long the store currently takes.
 func (q *queue) next(now ports.Instant, latency time.Duration) *Ticket {
@@ -47,7 +51,7 @@ func (q *queue) next(now ports.Instant, latency time.Duration) *Ticket {
 func (q *queue) mustYield(now ports.Instant, c *Ticket) bool {
 	b := &q.behind[c.rank()]
 	return now < b.until && !c.yielded && !c.Continues && c.SlotClaim != q.granted &&
-		c.Until != 0 && c.budget()/2 < b.budget && now.Sub(c.Since) > c.budget()/budgetShare
+		c.Until != 0 && c.budget()/2 < b.budget && now.Sub(c.Since) > c.budget()/yieldShare
 }
 
 // fallBehind records that a claim has run out of time.

@@ -1,6 +1,7 @@
 package client_test
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -37,6 +38,7 @@ func TestLargeOverloadOfAFleetStaysUnderControl(t *testing.T) {
 		{"get", loadGet, 1, 0.9, 0.9, nil},
 		{"read two", loadReadEach(2), 2, 0.9, 0.75, nil},
 		{"read four", loadReadEach(4), 4, 0.75, 0, nil}, // not cured for many clients, whose trials fail one by one
+		{"read five", loadReadEach(5), 5, 0.6, 0, nil},
 		{"write two", loadWriteTwo, 4, 0.9, 0.75, nil},
 		{"write two fast", loadWriteTwo, 4, 0.75, 0.6, []app.ClientOption{app.FastCommits()}},
 	} {
@@ -59,5 +61,18 @@ func TestLargeOverloadOfAFleetStaysUnderControl(t *testing.T) {
 				require.GreaterOrEqual(t, goodput, goal)
 			})
 		}
+	}
+}
+
+// The queue exceeds the deadline before a window may appear, so the clients see nothing but one region's timeouts.
+func TestOverloadOfASingleRegionIsControlled(t *testing.T) {
+	for _, clients := range []int{1, 10} {
+		s := newLoadedStore(t, sim.Config{Reads: capacityOf(100, time.Minute)})
+		l := s.load(s.clients("c", clients), func(ctx context.Context, db *app.Client, n int) error {
+			return loadGet(ctx, db, n*loadRegions)
+		})
+		l.offer(50, 0, 1).offer(200, 1, 30)
+		s.finish()
+		require.Greater(t, l.goodput(20, 30), 80.0, "%d clients", clients)
 	}
 }
