@@ -12,7 +12,6 @@ import (
 	"github.com/tikvx/tikvx/core/raw"
 	"github.com/tikvx/tikvx/core/read"
 	"github.com/tikvx/tikvx/core/route"
-	"github.com/tikvx/tikvx/core/txn"
 )
 
 // pools holds a client's reusable operations, one pool for each type of state machine and key codec.
@@ -22,7 +21,7 @@ type pools struct {
 	gets         *drive.Pool[read.Get]
 	batchGets    *drive.Pool[read.BatchGet]
 	scanPages    *drive.Pool[read.ScanPage]
-	commits      *drive.Pool[txn.Commit]
+	commits      *drive.Pool[commitMachine]
 	locks        *drive.Pool[acquireMachine]
 	heartbeats   *drive.Pool[heartbeatMachine]
 	lockReleases *drive.Pool[releaseMachine]
@@ -71,7 +70,7 @@ func newPools(driver *drive.Driver, txnCodec, rawCodec key.Codec) *pools {
 		gets:          drive.NewPool[read.Get](driver, txnCodec),
 		batchGets:     drive.NewPool[read.BatchGet](driver, txnCodec),
 		scanPages:     drive.NewPool[read.ScanPage](driver, txnCodec),
-		commits:       drive.NewPool[txn.Commit](driver, txnCodec).As("finish commit"),
+		commits:       drive.NewPool[commitMachine](driver, txnCodec).As("finish commit"),
 		locks:         drive.NewPool[acquireMachine](driver, txnCodec).As("give up locking"),
 		heartbeats:    drive.NewPool[heartbeatMachine](driver, txnCodec).As("keep locks alive"),
 		lockReleases:  drive.NewPool[releaseMachine](driver, txnCodec).As("release locks"),

@@ -195,13 +195,13 @@ func (t *Txn) validateReads(
 	})
 	var o txn.Outcome
 	runErr := operation.Run(ctx)
-	commitResult(&operation.Machine, runErr, &o)
+	commitResult(&operation.Machine.Commit, runErr, &o)
 	if o.Kind == txn.Committed {
 		t.reads.succeeded(&o)
 		return nil
 	}
 	e := t.attribute(t.snapshot.client.callError(ctx, op, Aborted, runErr, &o.Failure), &o.Failure)
-	if key, rng := changedRead(&operation.Machine); key != nil || rng != nil {
+	if key, rng := changedRead(&operation.Machine.Commit); key != nil || rng != nil {
 		e.Key, e.Range = key, rng
 	}
 	return e

@@ -81,6 +81,7 @@ func (o *operation) occupySlot(send *sm.Effect) {
 	}
 	r.Verb, r.Region, r.Priority, r.Budget = send.Request.Verb(), send.Header.Region.ID, send.Header.Priority, send.Budget
 	r.First = claim == nil && !send.Header.IsRetry
+	r.Deferrable = send.Deferrable
 	r.slots.send(o.now, &r.Request, claim)
 	o.mu.Lock()
 	o.sent = append(o.sent, r)

@@ -27,7 +27,8 @@ func IsRollback(verb ports.Verb) bool {
 //
 // While a region has no leader, each transaction that gives up may leave a rollback, which outlives its caller. Sent
 // at once, these would flood the followers during the election, and then the new leader. New transactions would time
-// out behind them, and leave further rollbacks.
+// out behind them, and leave further rollbacks. The resolution of commits whose outcome is unknown piles up in the same
+// way when an overload begins, so its requests count as repeated rollbacks too ([Request].Deferrable).
 //
 // The backlog has its own slots, so its requests wait only for each other. The newest goes first, because its locks
 // have the longest TTL left.
@@ -55,6 +56,11 @@ func (b *backlog) hasRoom(writes *window) bool {
 // and a latency that merely varies would slow the backlog down. A short queue shows no latency, but rejects requests.
 func (b *backlog) observe(now ports.Instant, r *Request, res result, writes *window) {
 	b.endRests(now)
+	if r.Verb == ports.VerbResolveLock && res == resultServed {
+		// TiKV serves it ahead of its queue (src/storage/txn/commands/mod.rs: priority), so its latency says nothing.
+		b.answeredAt = now
+		return
+	}
 	b.noteResult(now, r, res)
 	if !b.paced() && b.inFlight >= backlogStart {
 		b.size, b.neededAt = backlogStart, now

@@ -238,7 +238,8 @@ func (w *cleanupWorker) start(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	}
 	w.check.Start(env, now, statusQuery{
 		startTS: l.params.startTS, primary: l.keys[0], txnFile: l.params.txnFile, currentTS: l.expiredAt,
-		callParams: callParams{l.params.attributes, ports.Never, cleanupTimeout}, sequential: true,
+		callParams: callParams{attributes: l.params.attributes, deadline: ports.Never, timeout: cleanupTimeout},
+		sequential: true,
 	}, out)
 	w.afterCheck(env, now, out)
 }

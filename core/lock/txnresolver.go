@@ -35,6 +35,9 @@ type TxnResolverParams struct {
 	// whole request if it commits a key that has neither a lock nor a commit record.
 	Keys       [][]byte `fp:"shared"`
 	Attributes ports.Attributes
+	// CommitBegan is the start of the transaction's commit if that is still running, and otherwise 0. The machine then
+	// begins in the waiting state, until the shortest TTL has passed. Earlier checks would only add load to a slow store.
+	CommitBegan ports.Instant
 	// Deadline is the time at which the machine stops. Other transactions resolve any remaining locks.
 	Deadline ports.Instant
 }
@@ -70,8 +73,9 @@ func (t *TxnResolver) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	case ev.Kind == ports.EventCancel:
 		t.resolver.Cancel(out)
 		t.state = txnResolverFinished
-	case t.state == txnResolverIdle && ev.Kind == ports.EventStart,
-		t.state == txnResolverWaiting && ev.Kind == ports.EventTimer && ev.Tok.Gen == t.gen:
+	case t.state == txnResolverIdle && ev.Kind == ports.EventStart:
+		t.onStart(env, ev.Now, out)
+	case t.state == txnResolverWaiting && ev.Kind == ports.EventTimer && ev.Tok.Gen == t.gen:
 		t.checkSafePoint(env, ev.Now, out)
 	case t.state == txnResolverChecking && env.Hop(ev) == hopSafePoint:
 		env.Enter(hopSafePoint)
@@ -84,6 +88,15 @@ func (t *TxnResolver) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		env.Leave()
 		t.afterResolving(env, ev.Now, out)
 	}
+}
+
+func (t *TxnResolver) onStart(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	expiry := t.params.CommitBegan.Add(env.Knobs.LockTTL + minRecheckInterval) // PD's timestamps lag behind its clock
+	if t.params.CommitBegan != 0 && now < expiry {
+		t.waitUntil(env, expiry, out)
+		return
+	}
+	t.checkSafePoint(env, now, out)
 }
 
 // checkSafePoint checks whether the GC safe point has passed the transaction's start_ts.
@@ -118,7 +131,7 @@ func (t *TxnResolver) resolve(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	}
 	env.Enter(hopResolving)
 	t.resolver.Start(env, now, Spec{
-		Purpose: Write, CallerTS: p.StartTS, Attributes: p.Attributes, Deadline: p.Deadline,
+		Purpose: Write, CallerTS: p.StartTS, Attributes: p.Attributes, Deadline: p.Deadline, Deferrable: true,
 	}, locks, out)
 	env.Leave()
 	t.afterResolving(env, now, out)
@@ -130,11 +143,14 @@ func (t *TxnResolver) afterResolving(env *sm.Env, now ports.Instant, out *sm.Eff
 	case r.Failure.Failed(), r.Wait == 0, now.Add(r.Wait) >= t.params.Deadline:
 		t.state = txnResolverFinished
 	default:
-		t.state = txnResolverWaiting
-		tok := env.Token()
-		t.gen = tok.Gen
-		out.Arm(tok, now.Add(max(r.Wait, minRecheckInterval)), "")
+		t.waitUntil(env, now.Add(max(r.Wait, minRecheckInterval)), out)
 	}
+}
+
+func (t *TxnResolver) waitUntil(env *sm.Env, at ports.Instant, out *sm.Effects) {
+	tok := env.Token()
+	t.state, t.gen = txnResolverWaiting, tok.Gen
+	out.Arm(tok, at, "")
 }
 
 // minRecheckInterval is the minimum time between two status checks.
@@ -155,6 +171,7 @@ func (t *TxnResolver) Fingerprint(h *sm.Hash) {
 	h.Bytes(t.params.Primary)
 	h.Keys(t.params.Keys)
 	h.Attributes(&t.params.Attributes)
+	h.Instant(t.params.CommitBegan)
 	h.Instant(t.params.Deadline)
 	t.safePointCheck.Fingerprint(h)
 	t.resolver.Fingerprint(h)

@@ -177,7 +177,7 @@ func (c *Call) adopt(r *sm.Region) {
 		c.round = round{count: c.round.count, answered: c.round.answered}
 	case r.Peers[r.Leading].ID != old.Peers[old.Leading].ID:
 		c.leader = r.Leading
-		if c.repeatsRollback() && c.queuedAt != 0 {
+		if c.inBacklog() && c.queuedAt != 0 {
 			// The earlier responses predate the election. Asking a follower first would mean another wait in its backlog.
 			c.peerStates = c.peerStates[:0]
 		}

@@ -93,6 +93,8 @@ type Effect struct {
 	Budget time.Duration
 	// Replica describes the request of an EffectSend or EffectOpen to observers, if it belongs to a replica read.
 	Replica ports.ReplicaAttempt
+	// Deferrable means that the request's slot is one of those that pace repeated rollbacks.
+	Deferrable bool
 }
 
 // Effects is the list to which machines append their effects. The runner owns and reuses it; a machine never reads it.
@@ -129,6 +131,9 @@ func (o *Effects) Count(budget time.Duration) {
 	e := &o.List[len(o.List)-1]
 	e.Counts, e.Budget = true, budget
 }
+
+// MarkDeferrable sets Effect.Deferrable of the request that was just added.
+func (o *Effects) MarkDeferrable() { o.List[len(o.List)-1].Deferrable = true }
 
 // MarkReplica sets Effect.Replica of the request that was just added.
 func (o *Effects) MarkReplica(a ports.ReplicaAttempt) { o.List[len(o.List)-1].Replica = a }

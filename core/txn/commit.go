@@ -64,6 +64,8 @@ type commitData struct {
 	answered       bool
 	outcome        Outcome
 	cleanupFailure sm.FailureRef
+	// gaveUp means that the machine has finished without learning the outcome. No step depends on it.
+	gaveUp bool `fp:"-"`
 
 	// minCommitTS is the min_commit_ts that commit_ts must reach, or 0. While PD's timestamps are below it, lagTimer and
 	// lagBackoff pace the retries.
@@ -308,6 +310,10 @@ func (c *Commit) Committing() bool {
 // Trouble returns, for logs, the first failure after the outcome was reported, or nil. Secondaries that could not be
 // committed or rolled back are resolved by the reads and writes that meet their locks.
 func (c *Commit) Trouble() *sm.Failure { return c.cleanupFailure.OrNil() }
+
+// CleanedUp reports whether the machine has finished, and has committed or rolled back all keys. It can do so after it
+// has reported Unknown to a caller that has left.
+func (c *Commit) CleanedUp() bool { return c.Done() && !c.gaveUp && !c.cleanupFailure.Failed() }
 
 // Done implements [sm.Machine].
 func (c *Commit) Done() bool { return c.state == commitFinished }

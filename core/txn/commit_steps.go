@@ -338,6 +338,7 @@ func (c *Commit) afterPrimary(env *sm.Env, now ports.Instant, out *sm.Effects) {
 func (c *Commit) endUncommitted(env *sm.Env, now ports.Instant, kind knownOutcomeKind, f sm.Failure, out *sm.Effects) {
 	if kind == outcomeMaybe || kind == outcomeCommitted {
 		c.answer(Outcome{Kind: Unknown, Failure: f}, out)
+		c.gaveUp = true
 		c.finish()
 		return
 	}
