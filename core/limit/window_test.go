@@ -72,8 +72,8 @@ func TestWindowGrowsBackWhileTheLatencyVaries(t *testing.T) {
 	}
 }
 
-func TestTimeoutsOfOneRegionCreateOrShrinkAWindow(t *testing.T) {
-	for _, size := range []float64{0, 1000} {
+func TestAbruptTimeoutsOfOneRegionShrinkAWindowButCreateNone(t *testing.T) {
+	for size, want := range map[float64]float64{0: 0, 1000: minLoad} {
 		w := window{size: size}
 		for now := ports.Instant(3 * time.Second); now < ports.Instant(8*time.Second); now = now.Add(time.Millisecond) {
 			w.inFlight = cmp.Or(int(w.size), 1000)
@@ -84,7 +84,7 @@ func TestTimeoutsOfOneRegionCreateOrShrinkAWindow(t *testing.T) {
 				w.endSample(now, true)
 			}
 		}
-		require.EqualValues(t, minLoad, w.size)
+		require.Equal(t, want, w.size)
 	}
 }
 

@@ -142,6 +142,14 @@ var days = []day{
 		r.calls("hot", writeOne.with(func(n int) int { return n * regions }), sec).rate(300, 0, 12)
 		r.calls("cold", writeOne.with(func(n int) int { return n | 1 }), sec).rate(40, 0, 12)
 	}},
+	{"the only busy region gets stuck, and then others are used", 1, func(r *rig) {
+		hot := r.w.Regions()[0].ID
+		r.latency = func(x *sim.Exchange) time.Duration {
+			return r.about(12*sec, r.during(2, 14) && x.Header.Region.ID == hot)
+		}
+		r.calls("", writeOne.with(func(n int) int { return n * regions }), sec).rate(100, 0, 14)
+		r.calls("cold", writeOne.with(func(n int) int { return n | 1 }), sec).rate(50, 8, 14)
+	}},
 	{"short and long deadlines at a slower store", 1, func(r *rig) {
 		r.latency = func(*sim.Exchange) time.Duration { return r.about(80*ms, r.during(2, 8)) }
 		r.calls("short", get, 50*ms).rate(500, 0, 10)
