@@ -75,7 +75,7 @@ func (b *backlog) observe(now ports.Instant, r *Request, res result, writes *win
 	case !b.paced():
 	case res == resultRejected:
 		b.size = max(int(float64(b.size)/tolerance), minBacklog)
-	case writes.active() && latency > b.base*3/2+backlogTarget:
+	case writes.active() && latency > b.base*3/2+backlogTarget, writes.trial.running(): // base may include the queue
 		b.size = max(b.size-1, minBacklog)
 	case res == resultServed && b.waiting.Len() > 0 && latency <= b.base*3/2+maxTarget:
 		b.size++
