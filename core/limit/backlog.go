@@ -27,8 +27,8 @@ func IsRollback(verb ports.Verb) bool {
 //
 // While a region has no leader, each transaction that gives up may leave a rollback, which outlives its caller. Sent
 // at once, these would flood the followers during the election, and then the new leader. New transactions would time
-// out behind them, and leave further rollbacks. The resolution of commits whose outcome is unknown piles up in the same
-// way when an overload begins, so its requests count as repeated rollbacks too ([Request].Deferrable).
+// out behind them, and leave further rollbacks. The resolution of unknown commits piles up in the same way when an
+// overload begins, so its requests count as repeated rollbacks too ([Request].Deferrable).
 //
 // The backlog has its own slots, so its requests wait only for each other. The newest goes first, because its locks
 // have the longest TTL left.
