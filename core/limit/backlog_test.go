@@ -82,6 +82,22 @@ func TestBacklogShrinksOnlyAtAnOverloadedStore(t *testing.T) {
 	}
 }
 
+// The first rollback has waited in the store's queue already, so no later one seems slow.
+func TestBacklogShrinksDuringATrial(t *testing.T) {
+	r := newBacklogRun(t, 5000)
+	r.windows[sm.Writes] = window{size: 2, neededAt: r.now, trial: trial{latency: time.Second}}
+	r.run(time.Second, 100*time.Millisecond, nil)
+	require.Equal(t, minBacklog, r.backlog.size)
+}
+
+func TestBacklogIsNotEnlargedByResolveLock(t *testing.T) {
+	r := newBacklogRun(t, 5000)
+	req := &Request{Verb: ports.VerbResolveLock, Deferrable: true}
+	r.Send(r.now, req, nil)
+	r.Finish(req, &ports.Event{Kind: ports.EventReply, Now: r.now.Add(time.Millisecond), Reply: &ports.ResolveLockReply{}})
+	require.Equal(t, backlogStart, r.backlog.size)
+}
+
 func TestBacklogShrinksWhileTheStoreRejectsRollbacks(t *testing.T) {
 	r := newBacklogRun(t, 5000)
 	r.run(3*time.Millisecond, time.Millisecond, nil)

@@ -30,6 +30,8 @@ type SlotClaim struct {
 	Urgent bool
 	// Rollback asks for one of the slots that pace repeated rollbacks. They are apart from the store's limit and windows.
 	Rollback bool
+	// Region is the request's region, or 0 if it has none.
+	Region ports.RegionID
 }
 
 // SlotPause is the name under which observers see the wait for a slot.

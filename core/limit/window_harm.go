@@ -50,6 +50,17 @@ func (q *standingQueue) update(now ports.Instant, s *sample) {
 	}
 }
 
+// onDemand records that a call needs a region. If only another region's silence has shown a queue, the queue and its
+// window are forgotten. That region may be stuck, and its requests would keep all slots. If the store is overloaded,
+// the new region shows it too.
+func (w *window) onDemand(region ports.RegionID) {
+	if w.silentRegion != 0 && region != w.silentRegion {
+		w.remove()
+		w.queue, w.neededAt = standingQueue{}, 0
+		w.silentRegion, w.last.suggestsQueue = 0, false
+	}
+}
+
 // needsTrial reports whether a queue does harm: it makes callers miss their deadlines, or endangers locks. A stall
 // counts only after [ports.SilenceLimit], as most end sooner.
 func (w *window) needsTrial(now ports.Instant) bool {

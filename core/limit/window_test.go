@@ -88,6 +88,52 @@ func TestAbruptTimeoutsOfOneRegionShrinkAWindowButCreateNone(t *testing.T) {
 	}
 }
 
+// A sudden overload ends a small client's responses long before their latency has reached the deadline.
+func TestTimeoutsOfOneRegionAfterASlowResponseCreateAWindow(t *testing.T) {
+	w, now := window{}, ports.Instant(time.Second)
+	report := func(latency time.Duration, res result) {
+		w.inFlight = cmp.Or(int(w.size), 1000)
+		r := Request{Verb: ports.VerbPrewrite, Region: 1, Budget: time.Second, sentAt: now.Add(-latency), inFlight: 1000}
+		if w.observe(now, &r, res) {
+			w.endSample(now, true)
+		}
+	}
+	timeOut := func() {
+		for range 6000 {
+			now = now.Add(time.Millisecond)
+			report(2*time.Second, resultExpired)
+		}
+	}
+	report(200*time.Millisecond, resultServed)
+	timeOut()
+	w.onDemand(1)
+	require.True(t, w.active())
+
+	w.onDemand(2)
+	timeOut()
+	require.False(t, w.active())
+}
+
+// The store has lost 30% of its capacity. A window that insisted on more would lengthen the queue without end.
+func TestWindowShrinksWhenTheCapacityFalls(t *testing.T) {
+	const capacity, before = 700, 200.0
+	now := ports.Instant(time.Second)
+	w := window{size: before, rate: 1000, changedAt: 1}
+	for range 2 * capacity {
+		now = now.Add(time.Second / capacity)
+		w.inFlight, w.neededAt = int(w.size), now
+		r := Request{
+			Verb: ports.VerbGet, Region: 1, Budget: time.Second, inFlight: w.inFlight,
+			sentAt: now.Add(-time.Duration(w.inFlight) * time.Second / capacity),
+		}
+		if w.observe(now, &r, resultServed) {
+			w.endSample(now, true)
+		}
+	}
+	require.True(t, w.active())
+	require.Less(t, w.size, before)
+}
+
 // The latency stays at two seconds while the requests in flight double.
 func TestFirstTrialReturnsToTheThroughputFromWhenTheMissesBegan(t *testing.T) {
 	var w window

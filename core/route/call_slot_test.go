@@ -25,7 +25,8 @@ func TestCallThatIsSentInALaterStepClaimsItsSlotAgain(t *testing.T) {
 	call.Send(&b.env, b.now, &ports.GetRequest{}, &b.out)
 	b.env.Leave()
 	require.Len(t, b.out.List, 1)
-	require.Equal(t, &limit.SlotClaim{Since: b.now, Until: ports.Instant(time.Minute)}, b.out.List[0].Ask.Value)
+	want := &limit.SlotClaim{Region: 2, Since: b.now, Until: ports.Instant(time.Minute)}
+	require.Equal(t, want, b.out.List[0].Ask.Value)
 	b.feed(ports.Event{Kind: ports.EventTell, Tok: b.lastToken()})
 	require.True(t, call.Sending())
 }

@@ -17,6 +17,7 @@ import (
 var quickDays = []string{
 	"disk swings between 0 and 400 ms under fast commits", "batch job of low priority",
 	"disk stalls for 7 s, and then takes as long as a window's target", "slow spells",
+	"the only busy region of a slow store gets stuck",
 }
 
 func TestLargeNamedDays(t *testing.T) {
@@ -142,14 +143,9 @@ var days = []day{
 		r.calls("hot", writeOne.with(func(n int) int { return n * regions }), sec).rate(300, 0, 12)
 		r.calls("cold", writeOne.with(func(n int) int { return n | 1 }), sec).rate(40, 0, 12)
 	}},
-	{"the only busy region gets stuck, and then others are used", 1, func(r *rig) {
-		hot := r.w.Regions()[0].ID
-		r.latency = func(x *sim.Exchange) time.Duration {
-			return r.about(12*sec, r.during(2, 14) && x.Header.Region.ID == hot)
-		}
-		r.calls("", writeOne.with(func(n int) int { return n * regions }), sec).rate(100, 0, 14)
-		r.calls("cold", writeOne.with(func(n int) int { return n | 1 }), sec).rate(50, 8, 14)
-	}},
+	{"the only busy region gets stuck, and then others are used", 1, stuckBusyRegion(0, 8)},
+	{"the only busy region of a slow store gets stuck", 1, stuckBusyRegion(150*ms, 8)},
+	{"the only busy region of a slow store has just got stuck", 1, stuckBusyRegion(300*ms, 5.7)},
 	{"short and long deadlines at a slower store", 1, func(r *rig) {
 		r.latency = func(*sim.Exchange) time.Duration { return r.about(80*ms, r.during(2, 8)) }
 		r.calls("short", get, 50*ms).rate(500, 0, 10)
@@ -366,5 +362,17 @@ func afterASlowSpell(latency func(*rig) float64) func(*rig) {
 		}
 		r.calls("", writeTwo, sec).rate(120, 0, 15)
 		r.calls("writes", writeTwo, sec).rate(120, 15, 22)
+	}
+}
+
+// stuckBusyRegion plans a day on which the only region in use gets stuck. Calls in other regions begin later.
+func stuckBusyRegion(usualLatency time.Duration, othersFrom float64) func(*rig) {
+	return func(r *rig) {
+		hot := r.w.Regions()[0].ID
+		r.latency = func(x *sim.Exchange) time.Duration {
+			return usualLatency + r.about(12*sec, r.during(2, 14) && x.Header.Region.ID == hot)
+		}
+		r.calls("", writeOne.with(func(n int) int { return n * regions }), sec).rate(100, 0, 14)
+		r.calls("cold", writeOne.with(func(n int) int { return n | 1 }), sec).rate(50, othersFrom, 14)
 	}
 }
