@@ -73,6 +73,16 @@ type readLog struct {
 	// sealed is set once the commit has begun. A scan on another goroutine can still return a pair after that. The pair is
 	// not recorded, because it can no longer affect the transaction's writes.
 	sealed bool
+	// lastConflict is the key on which an earlier attempt of Update has failed, or nil. Only the commit uses it.
+	lastConflict []byte
+}
+
+// conflictKey returns [txn.Params].ConflictKey.
+func (r *readLog) conflictKey() []byte {
+	if r == nil {
+		return nil
+	}
+	return r.lastConflict
 }
 
 // record calls add with the read set, unless the commit has begun.

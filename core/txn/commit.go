@@ -171,6 +171,8 @@ type Params struct {
 	// one. The timestamp must come from PD. The transaction must have released its locks: the validation waits for other
 	// locks like any read.
 	ValidateAt ports.Timestamp
+	// ConflictKey is [Retry.ConflictKey], or nil. A commit that validates Reads locks this key before its other keys.
+	ConflictKey []byte
 }
 
 // OutcomeKind says whether a transaction is committed.
@@ -277,6 +279,9 @@ func (c *Commit) reset() {
 
 // Outcome returns the transaction's outcome. It is final once [Commit.Answered] is true.
 func (c *Commit) Outcome() Outcome { return c.outcome }
+
+// StartTS returns the transaction's start timestamp.
+func (c *Commit) StartTS() ports.Timestamp { return c.common.startTS }
 
 // Primary returns the primary key, which is borrowed from the write buffer.
 func (c *Commit) Primary() []byte { return c.common.primary }

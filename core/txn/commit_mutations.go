@@ -22,6 +22,8 @@ type writes struct {
 	// hasAssertions is set if a mutation has an assertion. assertionMayFail is set if the locked version of such a key is
 	// not known to satisfy the assertion.
 	hasAssertions, assertionMayFail bool
+	// primaryContended is set if an earlier run of the transaction has had a conflict on the primary.
+	primaryContended bool
 	// hasSharedLocks is set if a key has a shared lock, and primaryLocked if the primary has a pessimistic lock.
 	// assertedKeys are the keys of the application's assertions.
 	hasSharedLocks, primaryLocked bool
@@ -333,6 +335,7 @@ func (w *writes) fingerprint(h *sm.Hash) {
 	hashTimestamps(h, w.expectedTS)
 	h.Bool(w.hasAssertions)
 	h.Bool(w.assertionMayFail)
+	h.Bool(w.primaryContended)
 	h.Bool(w.hasSharedLocks)
 	h.Bool(w.primaryLocked)
 	h.Keys(w.assertedKeys)

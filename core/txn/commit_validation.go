@@ -33,6 +33,23 @@ func (c *Commit) initValidation(p *Params) {
 	// commit_ts must exceed floorTS. A store checks commit_ts against the lock's min_commit_ts, which is 0 here, so this
 	// machine must check it.
 	c.minCommitTS = c.common.floorTS + 1
+	c.leadWithConflictKey(p)
+}
+
+// leadWithConflictKey makes the key of the last conflict the primary, which is then locked before the other keys. Most
+// writers of a common key thus fail without locks. Otherwise each would leave locks that its rivals cannot bypass, and
+// the status checks would grow with the square of their number.
+//
+// A primary that pessimistic locks or a transaction ID refer to does not change.
+func (c *Commit) leadWithConflictKey(p *Params) {
+	w, key := &c.writes, p.ConflictKey
+	i, locks := slices.BinarySearchFunc(w.locked, key, bytes.Compare)
+	if !locks || p.Locks.pessimistic() || p.Locks.Primary != nil && !bytes.Equal(p.Locks.Primary, key) {
+		return
+	}
+	w.primary, _ = slices.BinarySearchFunc(w.keys, key, bytes.Compare)
+	w.primaryInLocked, w.primaryContended = i, true
+	c.common.primary = w.locked[i]
 }
 
 // appendImpliedReads appends the reads that the write buffer implies for keys that the prewrite does not lock. An entry

@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/tikvx/tikvx/core/sm"
@@ -22,6 +23,8 @@ type Retry struct {
 	runs int
 	// commitTime is how long the last failed commit of a serializable transaction has taken, or 0.
 	commitTime time.Duration
+	// conflict is the last key error that has caused a retry, or nil.
+	conflict *ports.KeyError
 	// loadBackoff is the minimum backoff after the last run of a pipelined transaction, or 0.
 	loadBackoff time.Duration
 	// longestRun is the duration of the longest failed run of a pipelined transaction.
@@ -31,7 +34,7 @@ type Retry struct {
 // The backoff of a serializable transaction grows with the duration of its failed commit. That growth is limited to
 // maxCommitTimes times the duration, to maxCrowdBackoff, and to a quarter of the time until the deadline.
 const (
-	maxCommitTimes  = 16
+	maxCommitTimes  = 32
 	maxCrowdBackoff = 5 * time.Second
 )
 
@@ -40,6 +43,14 @@ const (
 // many of them retried within the duration of one commit, these status checks would overload the store, and delay the
 // rollbacks for which the transactions wait.
 func (r *Retry) SerializableCommitFailed(took time.Duration) { r.commitTime = took }
+
+// ConflictKey returns the key of the last conflict that has caused a retry, or nil. The caller must not modify it.
+func (r *Retry) ConflictKey() []byte {
+	if r.conflict == nil {
+		return nil
+	}
+	return r.conflict.Key
+}
 
 // maxRunTimes limits the backoff of a pipelined transaction, as a multiple of the duration of its failed run.
 const maxRunTimes = 4
@@ -84,6 +95,7 @@ func (r *Retry) Next(o *Outcome, now, deadline ports.Instant, rnd *sm.Rand) (pau
 	if o.Kind != Aborted || !Retryable(&o.Failure) {
 		return 0, false
 	}
+	r.conflict = cmp.Or(o.Failure.KeyError, r.conflict)
 	limit := retryCap
 	if r.runs < 16 {
 		limit = min(limit, retryBase<<r.runs)

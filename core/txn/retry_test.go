@@ -82,7 +82,7 @@ func TestRetryBackoffGrowsWithHolderAge(t *testing.T) {
 	}
 }
 
-// The backoffs are spread below 2, 4, 8 and 16 commit times, five seconds, and a quarter of the remaining time.
+// The backoffs are spread below 2, 4, 8, 16 and 32 commit times, five seconds, and a quarter of the remaining time.
 func TestSerializableBackoffGrowsWithTheCommitTime(t *testing.T) {
 	rnd := sm.NewRand(1)
 	o := Outcome{Kind: Aborted, Failure: sm.Failure{Code: sm.FailConflict}}
@@ -91,7 +91,7 @@ func TestSerializableBackoffGrowsWithTheCommitTime(t *testing.T) {
 		commit, remaining time.Duration
 		limits            []time.Duration
 	}{
-		{20 * ms, time.Minute, []time.Duration{40 * ms, 80 * ms, 160 * ms, 320 * ms, 320 * ms}},
+		{20 * ms, time.Minute, []time.Duration{40 * ms, 80 * ms, 160 * ms, 320 * ms, 640 * ms, 640 * ms}},
 		{time.Second, time.Minute, []time.Duration{2000 * ms, 4000 * ms, 5000 * ms}},
 		{300 * ms, time.Second, []time.Duration{250 * ms}},
 	} {

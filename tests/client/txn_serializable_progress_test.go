@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"testing"
 	"time"
@@ -46,6 +47,40 @@ func TestWritersOfACommonKeyAllFinish(t *testing.T) {
 			}
 			w.Wait()
 			require.Less(w, time.Since(began), time.Duration(writers)*20*roundTrip, common)
+		})
+	}
+}
+
+// The stores serve one request in 3 ms, so the writers time out if each keeps checking the locks of all others.
+func TestLargeCrowdOfSerializableWritersFinishesOnSlowStores(t *testing.T) {
+	t.Parallel()
+	commonKeys := [][]string{{"total"}}
+	if os.Getenv("TIKVX_FULL_SIZE") == "1" {
+		commonKeys = append(commonKeys, []string{"count"}, []string{"count", "total"}, nil)
+	}
+	for n, common := range commonKeys {
+		runSeed(t, sim.Config{Splits: keyList("n/", "t")}, 1, func(w *simtest.World, db *tikvx.Client) {
+			began, busyUntil := time.Now(), time.Duration(0)
+			w.Intercept(ports.VerbNone, func(x *sim.Exchange) {
+				busyUntil = max(busyUntil, time.Since(began)) + 3*time.Millisecond
+				x.Delay(busyUntil - time.Since(began))
+			})
+			for i := range 50 {
+				w.Go(fmt.Sprint("writer", i), func(ctx context.Context) error {
+					return db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
+						err := countAndInsert(i)(ctx, tx)
+						for _, key := range common {
+							err = errors.Join(err, tx.Put(b(key), fmt.Append(nil, i)))
+						}
+						return err
+					}, tikvx.Serializable())
+				})
+			}
+			w.Wait()
+			w.Logf("common keys %q: %v", common, time.Since(began))
+			if n == 0 {
+				require.Less(w, time.Since(began), 15*time.Second)
+			}
 		})
 	}
 }
