@@ -107,6 +107,26 @@ func TestCancelledCommitThatTheTestHoldsIsStuck(t *testing.T) {
 	require.Contains(t, r.Failures[0].Text, "client 1 was not closed")
 }
 
+func TestLostCommitExcusesNoOtherOperation(t *testing.T) {
+	for _, holdsAnother := range []bool{false, true} {
+		r := Try(t, sim.Config{}, 1, func(w *World, db *app.Client) {
+			w.Intercept(ports.VerbCommit, func(x *sim.Exchange) { x.Hold() })
+			commit := func(key string) ports.Timestamp {
+				ctx, cancel := context.WithTimeout(w.Context(), time.Hour)
+				time.AfterFunc(time.Second, cancel)
+				var e *app.Error
+				require.ErrorAs(w, write(ctx, db, key), &e)
+				return e.StartTS
+			}
+			w.clients[0].cancelledCommits = []ports.Timestamp{commit("lost")}
+			if holdsAnother {
+				commit("held")
+			}
+		})
+		require.Equal(t, holdsAnother, len(r.Failures) > 0)
+	}
+}
+
 func TestCutOffFailsCallsWhateverTheirDeadline(t *testing.T) {
 	for _, timeout := range []time.Duration{0, time.Second, 3 * time.Minute} {
 		passUnder(t, sim.FaultCutOff, func(w *World, db *app.Client) {

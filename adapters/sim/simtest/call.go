@@ -35,8 +35,8 @@ type call struct {
 	parts int
 	// sent is set once the call has sent a request to a store, and wrote once that could make a write take effect.
 	sent, wrote, ended bool
-	// commitLost is set if a fault loses every copy of the request that decides the call's commit.
-	commitLost bool
+	// lostCommit is the start_ts of the call's transaction if a fault loses every copy of its deciding request, or 0.
+	lostCommit ports.Timestamp
 	// timeout is when an Update or a limited lock wait gives up, or 0.
 	timeout ports.Instant
 	// stepped is set if the call has begun with a step of its own.

@@ -2,6 +2,7 @@ package simtest
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/tikvx/tikvx/adapters/sim"
@@ -26,9 +27,9 @@ type client struct {
 	// cutOff is nil unless the client is cut off. suspendedUntil is the end of its suspension.
 	cutOff         *cutOff
 	suspendedUntil ports.Instant
-	// retriesLostCommit is set once a call whose commit a fault keeps losing has been cancelled. The client retries that
-	// commit until the call's deadline, however distant, and Close waits for it.
-	retriesLostCommit bool
+	// cancelledCommits has the start_ts of each cancelled call whose commit a fault keeps losing. The client retries such
+	// a commit until the call's deadline, however distant, and Close waits for it.
+	cancelledCommits []ports.Timestamp
 	// lateSender is the actor whose next answered call releases the request that the uplink holds back, or nil.
 	lateSender *actor
 	// callers lists the tasks that have called the client, in a search of all orders.
@@ -47,6 +48,21 @@ func (c *client) unfinished() string {
 		fmt.Fprintf(&b, "\n%s has not finished: %s", c.name, op)
 	}
 	return b.String()
+}
+
+// onlyRetriesLostCommits reports whether the client has unfinished operations, and all of them are cancelledCommits.
+func (c *client) onlyRetriesLostCommits() bool {
+	if len(c.cancelledCommits) == 0 {
+		return false
+	}
+	ops := c.driver.Unfinished()
+	for _, op := range ops {
+		names := func(start ports.Timestamp) bool { return strings.HasSuffix(op, fmt.Sprintf("; start_ts %d", start)) }
+		if !slices.ContainsFunc(c.cancelledCommits, names) {
+			return false
+		}
+	}
+	return len(ops) > 0
 }
 
 // unfinished returns the unfinished operations of all clients. Only the running actor and the world goroutine may call

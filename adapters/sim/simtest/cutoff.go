@@ -74,7 +74,7 @@ func (f *appFaults) maybeCutOffAtRequest(c *call, req ports.Request) network.Del
 	}
 	if (cut.delivery == network.CutLost || cut.delivery == network.CutLate) && commits(req) && !req.Verb().Raw() {
 		f.lostCommits = append(f.lostCommits, ports.TxnOf(req))
-		c.commitLost = true
+		c.lostCommit = ports.TxnOf(req)
 	}
 	return cut.delivery
 }
