@@ -12,8 +12,9 @@ import (
 // It runs in the background; no caller waits for it.
 //
 //	idle ──Start──▶ checking ──no garbage was collected──▶ resolving ──no lock is left, or failed──▶ finished
-//	                  ▲  └──garbage was collected, or no answer──▶ finished  │
-//	                  └──its locks expire── waiting ◀──may still be committed┘
+//	  │               ▲  └──garbage was collected, or no answer──▶ finished  │
+//	  │               └──its locks expire── waiting ◀──may still be committed┘
+//	  └──Start, the commit is still running────▲
 //
 // It resolves the locks as a blocked writer would, so that no writer has to. Once the GC safe point has passed
 // start_ts, a committed transaction can look rolled back, because its commit records may be gone. GC has resolved the
