@@ -280,7 +280,7 @@ func (t *transition) commit(p txn.Params) {
 		p.Within = commitWithin
 	}
 	if c.program.Serializable {
-		p.Reads = c.history.readSet()
+		p.Reads, p.ConflictKey = c.history.readSet(), []byte(c.program.conflictKey)
 	}
 	m := &txn.Commit{}
 	m.Init(p)

@@ -48,6 +48,9 @@ func skewScenarios() []serialScenario {
 		// that transaction is in a backoff.
 		list = append(list, serialScenario{c, true, !c.large})
 	}
+	retry := doctor("c", "ab")
+	retry.conflictKey = "b"
+	list = append(list, serialScenario{ruleScenario: inTwoRegions("retry of a common key", "", retry, doctor("a", "b"))})
 	// In the following scenarios the two transactions prewrite a common key, so both can abort. The older transaction's
 	// prewrite fails at the younger one's lock, while the younger one's validation fails at the older one's lock. Waiting
 	// would not help the older transaction, which would then meet a rollback record.

@@ -127,6 +127,8 @@ type Program struct {
 	// Serializable makes the commit validate the reads, which must then match the data at its commit_ts. Such a program
 	// has no Flush, Advance, GuardAt or ShareAt.
 	Serializable bool
+	// conflictKey is the key on which an earlier run of a serializable program has failed, or "".
+	conflictKey string
 }
 
 // expand returns the program with Statement and Attempt expanded, and with the keys of each request sorted.
