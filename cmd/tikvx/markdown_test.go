@@ -26,8 +26,7 @@ type block struct {
 	language, text string
 	// notRun is the reason why the block is not run, and file the name under which it is saved. Both may be "".
 	notRun, file string
-	// knowsPD is set if the page has told its reader to set TIKVX_PD before this block, or if the block is a command in
-	// running text, which leaves the address out.
+	// knowsPD is set if the page has told its reader to set TIKVX_PD before this block.
 	knowsPD bool
 }
 
@@ -62,9 +61,10 @@ func readPages(t *testing.T) (pages []page) {
 func parseBlocks(text string) (blocks []block) {
 	parts := fencePattern.Split(strings.ReplaceAll(text, "go run ./cmd/tikvx ", "tikvx "), -1)
 	for i, part := range parts {
+		knowsPD := strings.Contains(strings.Join(parts[:i], ""), endpointsVariable)
 		if i%2 == 0 {
 			for _, m := range inlinePattern.FindAllStringSubmatch(part, -1) {
-				b := block{language: "sh", text: strings.Join(strings.Fields(m[1]), " "), knowsPD: true}
+				b := block{language: "sh", text: strings.Join(strings.Fields(m[1]), " "), knowsPD: knowsPD}
 				if isMention(b.text) {
 					b.notRun = "needs arguments"
 				}
@@ -72,7 +72,7 @@ func parseBlocks(text string) (blocks []block) {
 			}
 			continue
 		}
-		b := block{knowsPD: strings.Contains(strings.Join(parts[:i], ""), endpointsVariable)}
+		b := block{knowsPD: knowsPD}
 		b.language, b.text, _ = strings.Cut(part, "\n")
 		if m := markerPattern.FindStringSubmatch(parts[i-1]); m != nil && m[1] == "file" {
 			b.file = m[2]

@@ -18,9 +18,7 @@
 //     variables until the end of the block.
 //   - Each address, such as 127.0.0.1:2379 or new-pd:2379, stands for a cluster of "tikvx serve". A block that uses
 //     raw keys gets separate clusters.
-//   - TIKVX_PD names the cluster at 127.0.0.1:2379 only after the page has mentioned that variable, and for a command
-//   in
-//     running text.
+//   - TIKVX_PD names the cluster at 127.0.0.1:2379 only after the page has mentioned that variable.
 //   - A "tikvx serve" line in a block replaces the cluster at its address, unless it has --faults.
 //   - Prompts are confirmed, and "gc" is a dry run.
 //   - A command in running text is run too, unless it is only a command's name or has a placeholder such as FILE.
