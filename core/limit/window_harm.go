@@ -57,7 +57,7 @@ func (w *window) onDemand(region ports.RegionID) {
 	if w.silentRegion != 0 && region != w.silentRegion {
 		w.remove()
 		w.queue, w.neededAt = standingQueue{}, 0
-		w.silentRegion, w.last.suggestsQueue = 0, false
+		w.suspectRegion, w.silentRegion, w.last.suggestsQueue = w.silentRegion, 0, false
 	}
 }
 

@@ -144,7 +144,7 @@ var days = []day{
 		r.calls("cold", writeOne.with(func(n int) int { return n | 1 }), sec).rate(40, 0, 12)
 	}},
 	{"the only busy region gets stuck, and then others are used", 1, stuckBusyRegion(0, 8)},
-	{"the only busy region of a slow store gets stuck", 1, stuckBusyRegion(150*ms, 8)},
+	{"the only busy region of a slow store gets stuck", 1, stuckBusyRegion(300*ms, 8)},
 	{"the only busy region of a slow store has just got stuck", 1, stuckBusyRegion(300*ms, 5.7)},
 	{"short and long deadlines at a slower store", 1, func(r *rig) {
 		r.latency = func(*sim.Exchange) time.Duration { return r.about(80*ms, r.during(2, 8)) }
