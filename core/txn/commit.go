@@ -171,7 +171,7 @@ type Params struct {
 	// one. The timestamp must come from PD. The transaction must have released its locks: the validation waits for other
 	// locks like any read.
 	ValidateAt ports.Timestamp
-	// ConflictKey is [Retry.ConflictKey], or nil. A commit that validates Reads locks this key before its other keys.
+	// ConflictKey is [Retry.ConflictKey], or nil. A commit that validates Reads may lock this key before the others.
 	ConflictKey []byte
 }
 

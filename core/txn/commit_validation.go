@@ -33,12 +33,27 @@ func (c *Commit) initValidation(p *Params) {
 	// commit_ts must exceed floorTS. A store checks commit_ts against the lock's min_commit_ts, which is 0 here, so this
 	// machine must check it.
 	c.minCommitTS = c.common.floorTS + 1
-	c.leadWithConflictKey(p)
+	if len(p.ConflictKey) > 0 && c.writes.writesInto(ranges, p.ConflictKey) {
+		c.leadWithConflictKey(p)
+	}
+}
+
+// writesInto reports whether the commit locks a key, other than except, in one of the ranges that it has read. Rivals
+// that run the same function then wait for that lock.
+func (w *writes) writesInto(ranges []serial.RangeRead, except []byte) bool {
+	return slices.ContainsFunc(ranges, func(r serial.RangeRead) bool {
+		i, _ := slices.BinarySearchFunc(w.locked, r.Range.Start, bytes.Compare)
+		if i < len(w.locked) && bytes.Equal(w.locked[i], except) {
+			i++
+		}
+		return i < len(w.locked) && r.Range.Contains(w.locked[i])
+	})
 }
 
 // leadWithConflictKey makes the key of the last conflict the primary, which is then locked before the other keys. Most
 // writers of a common key thus fail without locks. Otherwise each would leave locks that its rivals cannot bypass, and
-// the status checks would grow with the square of their number.
+// the status checks would grow with the square of their number. The price is that the winner holds the key for one more
+// round trip.
 //
 // A primary that pessimistic locks or a transaction ID refer to does not change.
 func (c *Commit) leadWithConflictKey(p *Params) {

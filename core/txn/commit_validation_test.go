@@ -62,21 +62,21 @@ func TestKeyIsValidatedUnlessItsLockCoversTheRead(t *testing.T) {
 func TestConflictKeyBecomesThePrimaryUnlessThatIsFixed(t *testing.T) {
 	a, b := []byte("a"), []byte("b")
 	for name, c := range map[string]struct {
-		conflict, read, primary string
-		locks                   Locks
-		first                   bool
+		conflict, readFrom, primary string
+		locks                       Locks
+		first                       bool
 	}{
-		"written":         {"b", "r", "b", Locks{}, true},
-		"no conflict":     {"", "r", "a", Locks{}, false},
-		"not written":     {"r", "r", "a", Locks{}, false},
-		"no validation":   {"b", "b", "a", Locks{}, false},
-		"named by the ID": {"b", "r", "b", Locks{Keys: [][]byte{b}, Primary: b}, true},
-		"another ID":      {"b", "r", "a", Locks{Keys: [][]byte{a}, Primary: a}, false},
-		"pessimistic":     {"b", "r", "a", Locks{ForUpdateTS: 1}, false},
+		"written":              {"b", "a", "b", Locks{}, true},
+		"no conflict":          {"", "a", "a", Locks{}, false},
+		"not written":          {"r", "a", "a", Locks{}, false},
+		"no other key is read": {"b", "b", "a", Locks{}, false},
+		"named by the ID":      {"b", "a", "b", Locks{Keys: [][]byte{b}, Primary: b}, true},
+		"another ID":           {"b", "a", "a", Locks{Keys: [][]byte{a}, Primary: a}, false},
+		"pessimistic":          {"b", "a", "a", Locks{ForUpdateTS: 1}, false},
 	} {
 		p := params(view(t, "put a 1", "put b 1"))
 		p.Locks, p.ConflictKey, p.Reads = c.locks, []byte(c.conflict), new(serial.ReadSet)
-		p.Reads.Key([]byte(c.read), 0, serial.Existence(false))
+		p.Reads.End(p.Reads.Scan(ports.KeyRange{Start: []byte(c.readFrom)}, false, false, buffer.View{}))
 		var m Commit
 		m.Init(p)
 		require.Equal(t, c.primary, string(m.Primary()), name)

@@ -48,7 +48,7 @@ func skewScenarios() []serialScenario {
 		// that transaction is in a backoff.
 		list = append(list, serialScenario{c, true, !c.large})
 	}
-	retry := doctor("c", "ab")
+	retry := serializable("retry", Scan.on("ab"), Write.on("ab"))
 	retry.conflictKey = "b"
 	list = append(list, serialScenario{ruleScenario: inTwoRegions("retry of a common key", "", retry, doctor("a", "b"))})
 	// In the following scenarios the two transactions prewrite a common key, so both can abort. The older transaction's
