@@ -20,7 +20,7 @@ type queue struct {
 		budget time.Duration
 		until  ports.Instant
 	}
-	// granted is the claim that was last granted after a wait. Equal claims are further parts of the same batch.
+	// granted is the claim that was last granted after a wait.
 	granted SlotClaim
 	shed    uint64
 }
@@ -50,8 +50,14 @@ func (q *queue) next(now ports.Instant, latency time.Duration) *Ticket {
 
 func (q *queue) mustYield(now ports.Instant, c *Ticket) bool {
 	b := &q.behind[c.rank()]
-	return now < b.until && !c.yielded && !c.Continues && c.SlotClaim != q.granted &&
+	return now < b.until && !c.yielded && !c.Continues && !sameBatch(c.SlotClaim, q.granted) &&
 		c.Until != 0 && c.budget()/2 < b.budget && now.Sub(c.Since) > c.budget()/yieldShare
+}
+
+// sameBatch reports whether two claims are parts of one batch, which differ only in their regions.
+func sameBatch(a, b SlotClaim) bool {
+	a.Region = b.Region
+	return a == b
 }
 
 // fallBehind records that a claim has run out of time.
