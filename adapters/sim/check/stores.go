@@ -250,7 +250,7 @@ func (m *Stores) checkRetry(a *clientState, e *callState, t *sim.Attempt) {
 		e.busyCount = 0 // a new call that reuses the address of a finished call
 		return
 	}
-	if e.busyCount >= maxBusy && len(e.tried) == 1 && e.tried[0] == t.To.Store {
+	if e.busyCount >= maxBusy && e.version == t.Header.Region && len(e.tried) == 1 && e.tried[0] == t.To.Store {
 		m.checkBusyStore(a, e, t)
 	}
 	m.checkIdleBackoff(a, e, t)
