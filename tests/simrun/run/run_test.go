@@ -89,6 +89,14 @@ func TestTraceChangesNothing(t *testing.T) {
 	require.Equal(t, first.String(), second.String())
 }
 
+// In the first seed, a stuck store drops four attempts of a rollback before Close. In the second, a region's peers
+// change while a call backs off from its busy leader.
+func TestSeedsOfLongRetries(t *testing.T) {
+	for _, seed := range fewer(1, 20270102072, 20270102242) {
+		require.Empty(t, run.Seed(seed, nil).Wrong, "seed %d", seed)
+	}
+}
+
 // TestSeedsOfBulk runs large transactions, which few of the first seeds have. Its seeds cover region changes, all
 // faults, and runs in which no step may fail.
 func TestSeedsOfBulk(t *testing.T) {

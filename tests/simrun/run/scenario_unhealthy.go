@@ -90,7 +90,8 @@ func (r *unhealthyScenario) runCalls(w *sim.World, db *app.Client, p *load.Patie
 		cancel()
 	}
 	task := &load.Task{World: w, DB: db, Name: "caller"}
-	for end := w.Now().Add(unhealthyTime); p.Served < enoughServed && w.Now() < end; {
+	began := w.Now()
+	for end := began.Add(unhealthyTime); p.Served < enoughServed && w.Now() < end; {
 		_ = p.Step(task) // the checker decides which calls may fail
 	}
 	w.Heal()
@@ -98,6 +99,11 @@ func (r *unhealthyScenario) runCalls(w *sim.World, db *app.Client, p *load.Patie
 	defer cancel()
 	if err := p.Settle(ctx, db); err != nil {
 		r.report("a call failed in the healed cluster: %v", err)
+	}
+	if r.illness == load.Stuck || r.illness == load.SplitFromStuck {
+		// Each dropped attempt of a rollback doubles the next one's timeout, so the last can take as long as the fault has.
+		ctx, cancel = embed.Context(w, load.CallTimeout+w.Now().Sub(began))
+		defer cancel()
 	}
 	if err := db.Close(ctx); err != nil {
 		r.report("closing the client failed: %v", err)
