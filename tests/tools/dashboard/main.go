@@ -203,7 +203,7 @@ func runWorkload(m *metrics.Metrics, gather func() error) error {
 	wall.Do(func(w *sim.World) {
 		err = errors.Join(
 			w.Script("lose-reply client=dead verb=Prewrite times=1000000"),
-			w.Script("lose-request client=dead verb=BatchRollback times=1000000"))
+			w.Script("busy client=dead verb=BatchRollback times=1000000"))
 	})
 	if err != nil {
 		return err
