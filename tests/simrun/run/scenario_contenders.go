@@ -79,7 +79,7 @@ func runContenderScenario(seed uint64, trace io.Writer, opts ...app.ClientOption
 		}
 	})
 	if seed/contenderSeeds%2 == 0 {
-		r.startCrowd()
+		r.startCrowd(seed/contenderSeeds%4 == 2)
 	} else {
 		r.startStreams()
 	}
@@ -90,8 +90,9 @@ func runContenderScenario(seed uint64, trace io.Writer, opts ...app.ClientOption
 }
 
 // startCrowd starts serializable transactions that each read a range and insert into it, so that only one of any
-// concurrent group can commit. They may also write a common key, as their primary or as a secondary.
-func (r *contenderScenario) startCrowd() {
+// concurrent group can commit. They may also write a common key, as their primary or as a secondary. With byKey, they
+// get each key of the range instead of scanning it. Their retries then do not lock the common key first.
+func (r *contenderScenario) startCrowd(byKey bool) {
 	w := r.world
 	size, common := draw(w, 8, 16), draw(w, "", "count", "count", "total")
 	unequal := draw(w, false, true)
@@ -105,15 +106,29 @@ func (r *contenderScenario) startCrowd() {
 			c.bound += time.Duration(size) * slowWork
 		}
 		c.body = func(ctx context.Context, task *sim.Task, tx *app.Txn) error {
-			seats, err := scanKeys(ctx, tx, "seat/")
+			seats, err := countSeats(ctx, tx, size, byKey)
 			if err == nil && common != "" {
-				err = tx.Put([]byte(common), fmt.Append(nil, len(seats)+1))
+				err = tx.Put([]byte(common), fmt.Append(nil, seats+1))
 			}
 			task.Sleep(work)
 			return errors.Join(err, tx.Put([]byte(c.name), []byte("taken")))
 		}
 		r.start(&c, 0)
 	}
+}
+
+// countSeats returns how many of size seats are taken.
+func countSeats(ctx context.Context, tx *app.Txn, size int, byKey bool) (int, error) {
+	if !byKey {
+		seats, err := scanKeys(ctx, tx, "seat/")
+		return len(seats), err
+	}
+	keys := make([][]byte, size)
+	for i := range keys {
+		keys[i] = fmt.Append(nil, "seat/", i)
+	}
+	seats, err := tx.BatchGet(ctx, keys)
+	return len(seats), err
 }
 
 // startStreams starts two quick writers on the near client, which increment the counters until all other contenders
