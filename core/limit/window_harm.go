@@ -51,8 +51,8 @@ func (q *standingQueue) update(now ports.Instant, s *sample) {
 }
 
 // onDemand records that a call needs a region. If only another region's silence has shown a queue, the queue and its
-// window are forgotten. That region may be stuck, and its requests would keep all slots. If the store is overloaded,
-// the new region shows it too.
+// window are forgotten. That region may be stuck, and its requests would keep all slots. The price is that an overload
+// may go unnoticed if the new region has too few requests to show it.
 func (w *window) onDemand(region ports.RegionID) {
 	if w.silentRegion != 0 && region != w.silentRegion {
 		w.remove()
