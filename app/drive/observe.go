@@ -352,8 +352,18 @@ func (o *operation) reportEnd(hosted bool) {
 		}
 	}
 	if h := o.hooks; h != nil && hosted && o.job != "" {
-		h.OnHosted(o.ctx, o.job, now.Sub(o.hostedAt), o.lateFailure())
+		h.OnHosted(o.ctx, o.job, now.Sub(o.hostedAt), o.jobFailure())
 	}
+}
+
+// jobFailure returns the failure of a background operation, or nil. Cleanup that Close has abandoned has failed too,
+// because its locks may remain.
+func (o *operation) jobFailure() *sm.Failure {
+	failure := o.lateFailure()
+	if _, ok := o.machine.(cleaner); ok && failure == nil && o.closed && o.broken == nil && !o.machine.Done() {
+		return &sm.Failure{Code: sm.FailDeadline, Text: "the client was closed first; other clients resolve its locks"}
+	}
+	return failure
 }
 
 // resetObservation drops the references to the finished call.

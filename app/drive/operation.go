@@ -428,10 +428,13 @@ func (o *operation) reportLateFailure() {
 	}
 }
 
+// cleaner is a state machine that commits or releases locks after it has returned its result.
+type cleaner interface{ Trouble() *sm.Failure }
+
 // lateFailure returns the failure that occurred after the state machine had returned its result, or nil. It returns nil
 // for a machine that has panicked, because the panic was already reported.
 func (o *operation) lateFailure() *sm.Failure {
-	if m, ok := o.machine.(interface{ Trouble() *sm.Failure }); ok && o.broken == nil {
+	if m, ok := o.machine.(cleaner); ok && o.broken == nil {
 		return m.Trouble()
 	}
 	return nil

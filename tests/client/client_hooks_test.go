@@ -214,6 +214,50 @@ func TestCloseEndsBackgroundRequestsForHooks(t *testing.T) {
 	})
 }
 
+// failedJobs counts the failures of background work, by job.
+type failedJobs struct {
+	mu    sync.Mutex
+	count map[string]int
+}
+
+func (f *failedJobs) OnBackground(_ context.Context, b ports.Background) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if b.Err != nil {
+		f.count[b.Job]++
+	}
+}
+
+func TestHooksSeeAbandonedCleanupAsFailure(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		faults []string
+		failed map[string]int
+	}{
+		"none":        {nil, map[string]int{}},
+		"secondaries": {[]string{"lose-request verb=Commit nth=2"}, map[string]int{"finish commit": 1}},
+		"locks":       {[]string{"lose-request verb=PessimisticRollback"}, map[string]int{"release locks": 1}},
+		"rollback": {
+			[]string{"lose-reply verb=Prewrite", "lose-request verb=BatchRollback"}, map[string]int{"finish commit": 1},
+		},
+	} {
+		runOnWall(t, sim.Config{Splits: [][]byte{b("m")}}, func(t *testing.T, wall *sim.Wall, _ *app.Client) {
+			for _, fault := range c.faults {
+				wall.Do(func(w *sim.World) { require.NoError(t, w.Script(fault+" times=1000000")) })
+			}
+			jobs := &failedJobs{count: map[string]int{}}
+			db, err := embed.Client(wall, "closing", app.WithHooks(jobs))
+			require.NoError(t, err)
+			require.Equal(t, name == "rollback", put(t.Context(), db, "a", "1", "x", "1") != nil, name)
+			open, err := db.Begin(t.Context(), app.Pessimistic())
+			require.NoError(t, err)
+			require.NoError(t, errorOf(open.Lock(t.Context(), [][]byte{b("k")})))
+			require.Equal(t, name != "none", db.Close(t.Context()) != nil, name)
+			require.Equal(t, c.failed, jobs.count, name)
+		})
+	}
+}
+
 // cancellingHook is a hook that cancels its context when the call ends.
 type cancellingHook struct{}
 
