@@ -22,11 +22,13 @@ const (
 )
 
 // limit is the time limit of a search or a test, excluding the build. A run of seeds is limited to maxSeeds seeds
-// instead, so that a slow machine kills the same mutants. Its time limit, seedsLimit, is only a backstop.
+// instead, so that a slow machine kills the same mutants. Its time limit, seedsLimit, is only a backstop. A seed
+// that exceeds seedLimit hangs.
 const (
 	limit      = 60 * time.Second
 	maxSeeds   = 1000
 	seedsLimit = 30 * time.Minute
+	seedLimit  = 20 * time.Second
 )
 
 // runner tests the mutants of one tree.
@@ -40,6 +42,8 @@ type verdict struct {
 	by      kill
 	summary string
 	took    time.Duration
+	// exceeded is the time limit that ended the check, or 0.
+	exceeded time.Duration
 }
 
 // result is the final verdict on a mutant.
@@ -60,12 +64,25 @@ func (rn *runner) test(ctx context.Context, e *entry) result {
 	var took time.Duration
 	for _, killer := range rn.known.killers(e) {
 		r.verdict, r.err = rn.tree.try(ctx, killer, e.name, limit)
+		if r.exceeded != 0 {
+			r.err = rn.tree.confirmHang(ctx, r.verdict)
+		}
 		if took += r.took; r.err != nil || r.by.killer != "" {
 			break
 		}
 	}
 	r.took = took
 	return r
+}
+
+// confirmHang returns an error unless the mutant, and not a busy machine, has caused a timeout. The unmutated tree must
+// now pass the same check in a quarter of the time limit.
+func (t *tree) confirmHang(ctx context.Context, v verdict) error {
+	base, err := t.try(ctx, v.by, "", v.exceeded)
+	if err == nil && base.took > v.exceeded/4 {
+		return fmt.Errorf("%s timed out after %v, but takes %v without the mutant", v.by, v.exceeded, base.took)
+	}
+	return err
 }
 
 // try runs one killer on a mutant, or on the unmutated tree if mutant is empty.
@@ -89,16 +106,20 @@ func (t *tree) seeds(ctx context.Context, k kill, mutant string) (verdict, error
 	if k.seed != 0 {
 		first, count = k.seed, 1
 	}
-	out, took, err := p.run(ctx, mutant, seedsLimit+limit,
+	out, took, err := p.run(ctx, mutant, seedsLimit+limit, "-timeout", seedLimit.String(),
 		"-time", seedsLimit.String(), "-first", strconv.FormatUint(first, 10), "-seeds", strconv.Itoa(count))
 	v := verdict{summary: lastLine(out), took: took}
 	var seed uint64
 	if _, scanErr := fmt.Sscanf(v.summary, "killed seed=%d", &seed); scanErr == nil {
 		v.by = kill{bySeeds, seed}
+		if strings.HasSuffix(v.summary, "the run does not end") {
+			v.exceeded = seedLimit
+		}
 		return v, nil
 	}
-	if errors.Is(err, errKilled) {
-		// A fatal error, such as a stack overflow, ends the program without a result line.
+	// A crash, such as a stack overflow, ends the program without a result line. So does a signal, which proves nothing.
+	crashed := bytes.Contains(out, []byte("fatal error: ")) || bytes.Contains(out, []byte("panic: "))
+	if errors.Is(err, errKilled) && crashed {
 		v.by, err = kill{bySeeds, first}, nil
 	}
 	return v, err
@@ -126,7 +147,7 @@ func (t *tree) explore(ctx context.Context, k kill, mutant string, left time.Dur
 	return v, nil
 }
 
-// property runs a property test. A timeout counts as a failure of the test.
+// property runs a property test.
 func (t *tree) property(ctx context.Context, k kill, mutant string, left time.Duration) (verdict, error) {
 	words := append(strings.Fields(k.killer), "1000")
 	pkg, test, checks := words[0], words[1], words[2]
@@ -147,6 +168,9 @@ func (t *tree) property(ctx context.Context, k kill, mutant string, left time.Du
 		return v, fmt.Errorf("%w: %s", err, out)
 	}
 	v.by, v.summary = k, "killed by "+k.killer
+	if bytes.Contains(out, []byte("panic: test timed out")) {
+		v.exceeded, v.summary = left, v.summary+", which does not end"
+	}
 	return v, nil
 }
 

@@ -17,21 +17,19 @@ import (
 	"github.com/tikvx/tikvx/tests/simrun/run"
 )
 
-// Limits that no run of a correct client reaches.
-const (
-	maxTime   = 20 * time.Second
-	maxMemory = 1 << 30
-)
+// maxMemory is more than any run of a correct client needs.
+const maxMemory = 1 << 30
 
 func main() {
 	first := flag.Uint64("first", 1, "first seed")
 	seeds := flag.Uint64("seeds", math.MaxUint32, "number of seeds")
 	limit := flag.Duration("time", time.Minute, "time after which no new seed is started")
+	maxTime := flag.Duration("timeout", 20*time.Second, "time limit of one seed")
 	flag.Parse()
 	end := time.Now().Add(*limit)
 	seed := *first
 	for ; seed-*first < *seeds && time.Now().Before(end); seed++ {
-		if workload, wrong := runWithLimits(seed); wrong != "" {
+		if workload, wrong := runWithLimits(seed, *maxTime); wrong != "" {
 			fmt.Printf("killed seed=%d workload=%s by: %s\n", seed, workload, wrong)
 			os.Exit(1)
 		}
@@ -40,7 +38,7 @@ func main() {
 }
 
 // runWithLimits runs a seed, and abandons the run if it exceeds maxTime or maxMemory.
-func runWithLimits(seed uint64) (workload, wrong string) {
+func runWithLimits(seed uint64, maxTime time.Duration) (workload, wrong string) {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
