@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/tikvx/tikvx/adapters/dial"
 	"github.com/tikvx/tikvx/adapters/dial/dialtest"
 	"github.com/tikvx/tikvx/adapters/grpc"
 	"github.com/tikvx/tikvx/adapters/wire"
@@ -31,10 +32,7 @@ type slowDialer struct {
 
 func (d *slowDialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
 	d.open.Add(1)
-	select {
-	case <-time.After(time.Duration(d.dial.Load())):
-	case <-ctx.Done():
-	}
+	dial.Sleep(ctx, time.Duration(d.dial.Load()))
 	conn, err := d.Network.DialContext(ctx, network, address)
 	if err != nil {
 		d.open.Add(-1)
@@ -55,10 +53,7 @@ type slowConn struct {
 }
 
 func (c *slowConn) Read(b []byte) (int, error) {
-	select {
-	case <-time.After(time.Until(c.readableAt)):
-	case <-c.ctx.Done():
-	}
+	dial.Sleep(c.ctx, time.Until(c.readableAt))
 	return c.Conn.Read(b)
 }
 

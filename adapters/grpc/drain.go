@@ -3,7 +3,6 @@ package grpc
 import (
 	"context"
 	"slices"
-	"time"
 
 	"github.com/tikvx/tikvx/adapters/dial"
 	"github.com/tikvx/tikvx/ports"
@@ -41,7 +40,7 @@ func (l *link) drain() {
 		}
 	}
 	delay := l.createdAt.Add(minLinkAge).Sub(l.conn.network.clock.Now())
-	for failures := 1; sleep(l.ctx, delay); failures++ {
+	for failures := 1; dial.Sleep(l.ctx, delay); failures++ {
 		next := l.conn.network.newConn(l.conn.path)
 		if next.confirm(l.ctx) && l.handOver(next) {
 			l.closeAfterLastCall()
@@ -122,19 +121,10 @@ func (l *link) closeAfterLastCall() {
 		c.mu.Lock()
 		busy = c.inFlight() > 0
 		c.mu.Unlock()
-		busy = busy && sleep(l.ctx, dial.ListenInterval)
+		busy = busy && dial.Sleep(l.ctx, dial.ListenInterval)
 	}
 	c.close(ports.Cause{})
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.replacedConns = slices.DeleteFunc(n.replacedConns, func(other *conn) bool { return other == c })
-}
-
-// sleep waits for d. It returns false if ctx is done.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return ctx.Err() == nil
 }

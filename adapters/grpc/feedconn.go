@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tikvx/tikvx/adapters/dial"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -106,7 +107,7 @@ func (c *feedConn) release() {
 func (c *feedConn) keepVerifying() {
 	n := c.network
 	var verified int64
-	for sleep(c.ctx, verifyInterval) {
+	for dial.Sleep(c.ctx, verifyInterval) {
 		sent := c.registrations.Load()
 		if !c.client.checkSocket() {
 			if sent > verified {

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/tikvx/tikvx/adapters/dial"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -137,11 +138,7 @@ func (n *Network) awaitRedial(ctx context.Context, to ports.Endpoint) {
 	n.mu.RLock()
 	r := n.redials[to]
 	n.mu.RUnlock()
-	if r.delay == 0 {
-		return
-	}
-	select {
-	case <-time.After(r.at.Sub(n.clock.Now())):
-	case <-ctx.Done():
+	if r.delay != 0 {
+		dial.Sleep(ctx, r.at.Sub(n.clock.Now()))
 	}
 }

@@ -101,12 +101,7 @@ func (m *members) hedge(
 		}
 	}
 	calls.Go(func() {
-		for {
-			select {
-			case <-time.After(refreshInterval):
-			case <-hedgeCtx.Done():
-				return
-			}
+		for dial.Sleep(hedgeCtx, refreshInterval) {
 			for _, at := range m.sd.GetServiceURLs() {
 				if other := m.conns.get(m.conns.url(at)); other != nil && other.Target() != conn.Target() {
 					calls.Go(func() { ask(other) })

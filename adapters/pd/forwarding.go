@@ -107,12 +107,7 @@ func (m *members) probeLeader(leader *string) {
 		defer func() { _ = recover() }() // the logger's handler may panic
 		log.Failed(m.ctx, "PD's leader does not answer probes, so requests go through followers", err, "leader", *leader)
 	}
-	for {
-		select {
-		case <-time.After(leaderProbeInterval):
-		case <-m.ctx.Done():
-			return
-		}
+	for dial.Sleep(m.ctx, leaderProbeInterval) {
 		conn := m.leader()
 		if conn == nil || m.unreachable.Load() != leader || m.sd.GetServingURL() != *leader {
 			return

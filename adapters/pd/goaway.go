@@ -34,10 +34,7 @@ func (m *members) watchGoAway(conn *grpc.ClientConn, cancel context.CancelCauseF
 				cancel(errOutdatedStream)
 				return
 			}
-			select {
-			case <-time.After(redialCheckInterval):
-			case <-ctx.Done():
-			}
+			dial.Sleep(ctx, redialCheckInterval)
 		}
 	})
 	return func() {

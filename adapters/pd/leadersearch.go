@@ -159,10 +159,7 @@ func (l *leaderSearch) poll(ctx context.Context, at string) {
 				case <-ctx.Done():
 				}
 			}
-			select {
-			case <-time.After(pollInterval):
-			case <-ctx.Done():
-			}
+			dial.Sleep(ctx, pollInterval)
 		}
 	})
 }

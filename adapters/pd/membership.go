@@ -14,6 +14,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
+	"github.com/tikvx/tikvx/adapters/dial"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -50,10 +51,7 @@ func (m *members) queryEndpoints() {
 			calls.Go(func() { m.queryEndpoint(at) })
 		}
 		calls.Wait()
-		select {
-		case <-time.After(bootstrapInterval):
-		case <-m.ctx.Done():
-		}
+		dial.Sleep(m.ctx, bootstrapInterval)
 	})
 }
 

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/tikvx/tikvx/adapters/clock"
+	"github.com/tikvx/tikvx/adapters/dial"
 	"github.com/tikvx/tikvx/adapters/pd"
 )
 
@@ -77,9 +78,7 @@ func (n *network) dial(ctx context.Context, address string) (net.Conn, error) {
 	n.mu.Lock()
 	listener, delay := n.listeners[address], n.acceptDelay
 	n.mu.Unlock()
-	select {
-	case <-time.After(delay):
-	case <-ctx.Done():
+	if !dial.Sleep(ctx, delay) {
 		return nil, ctx.Err()
 	}
 	if listener == nil {

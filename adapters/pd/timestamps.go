@@ -366,10 +366,8 @@ func (t *tsoClient) run() {
 		case <-t.wake:
 		}
 		for delay := time.Duration(0); t.hasWaiting(); delay = min(max(2*delay, minBackoff), maxBackoff) {
-			select {
-			case <-ctx.Done():
+			if !dial.Sleep(ctx, delay) {
 				return
-			case <-time.After(delay):
 			}
 			if t.serve() {
 				delay = 0

@@ -52,7 +52,12 @@ func TestLargeDistanceOverlapsTimestampRequests(t *testing.T) {
 	} {
 		inVirtualTime(t, func(t *testing.T, n *network) {
 			p := n.pd(t)
-			p.do(func() { p.delay, p.travel = c.service, func() time.Duration { return c.distance } })
+			p.do(func() {
+				p.delay = c.service
+				if c.distance > 0 {
+					p.travel = func() time.Duration { return c.distance }
+				}
+			})
 			mean := meanLatency(t, n, p, c.batchWait, 2*ms, 2500)
 			t.Log(name, mean)
 			require.Less(t, mean, c.mean, name)

@@ -12,6 +12,7 @@ import (
 	"github.com/pingcap/kvproto/pkg/pdpb"
 	"google.golang.org/grpc"
 
+	"github.com/tikvx/tikvx/adapters/dial"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -26,10 +27,8 @@ func (c *Client) Lacking(ctx context.Context, f ports.Features) (string, error) 
 			return "", errors.New(cause.Text)
 		default:
 		}
-		select {
-		case <-ctx.Done():
+		if !dial.Sleep(ctx, pollInterval) {
 			return "", ctx.Err()
-		case <-time.After(pollInterval):
 		}
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/adapters/dial"
 	"github.com/tikvx/tikvx/app/backup"
 	"github.com/tikvx/tikvx/app/lease"
 	"github.com/tikvx/tikvx/ports"
@@ -130,7 +131,7 @@ func (a *application) consume(name string, batches iter.Seq2[tikvx.WatchBatch, e
 
 func (a *application) lead(ctx context.Context) error {
 	return lease.Lead(ctx, a.db, []byte("leader"), func(ctx context.Context, l *lease.Lease) error {
-		for ; ctx.Err() == nil; pause(ctx, 3*time.Second) {
+		for ; ctx.Err() == nil; dial.Sleep(ctx, 3*time.Second) {
 			var start ports.Timestamp
 			err := l.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error {
 				start = tx.StartTS()
@@ -142,13 +143,6 @@ func (a *application) lead(ctx context.Context) error {
 		}
 		return ctx.Err()
 	}, lease.TTL(9*time.Second))
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }
 
 func (a *application) backUp(ctx context.Context) error {

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/adapters/dial"
 	"github.com/tikvx/tikvx/adapters/dial/dialtest"
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/serve"
@@ -45,9 +46,9 @@ func TestRightStoreKeepsItsFeed(t *testing.T) {
 				memory := new(dialtest.Network)
 				cluster := serve.StartOn(world, []net.Listener{memory.Listen(), memory.Listen()})
 				defer cluster.Close()
-				dial := func(ctx context.Context, to string) (net.Conn, error) { return memory.DialContext(ctx, "tcp", to) }
+				connect := func(ctx context.Context, to string) (net.Conn, error) { return memory.DialContext(ctx, "tcp", to) }
 				var log strings.Builder
-				db, err := tikvx.Open(t.Context(), []string{cluster.PD()}, tikvx.WithDialer(dial),
+				db, err := tikvx.Open(t.Context(), []string{cluster.PD()}, tikvx.WithDialer(connect),
 					tikvx.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
 				require.NoError(t, err)
 				var healthyProbes atomic.Int64
@@ -68,9 +69,9 @@ func TestRightStoreKeepsItsFeed(t *testing.T) {
 				defer cancel()
 				var writer sync.WaitGroup
 				writer.Go(func() {
-					pause(ctx, 2*time.Second)
+					dial.Sleep(ctx, 2*time.Second)
 					healthyProbes.Store(0)
-					for ; ctx.Err() == nil; pause(ctx, 50*time.Millisecond) {
+					for ; ctx.Err() == nil; dial.Sleep(ctx, 50*time.Millisecond) {
 						_ = db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error {
 							return tx.Put([]byte("room/1"), []byte("x"))
 						})

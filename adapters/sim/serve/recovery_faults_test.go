@@ -156,8 +156,10 @@ func (s strike) lead(r redirect) (end func()) {
 func (s strike) leadTo(p *pod) (end func()) {
 	delay := oneOf(s.variant, 0, 0, 0, 1500*time.Millisecond)
 	return s.lead(redirect{to: p, prepare: func(c *podConn) {
-		c.in.silence()
-		time.AfterFunc(delay, c.in.resume)
+		if delay > 0 {
+			c.in.silence()
+			time.AfterFunc(delay, c.in.resume)
+		}
 	}})
 }
 

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/tikvx/tikvx/adapters/dial"
 )
 
 // podNetwork connects clients to servers in memory, through names that faults can redirect. As with DNS, a connection
@@ -107,7 +109,7 @@ func (n *podNetwork) resolve(name string) redirect {
 }
 
 func (n *podNetwork) dial(ctx context.Context, name string) (net.Conn, error) {
-	pause(ctx, time.Millisecond) // a loop of dials must not stop virtual time
+	dial.Sleep(ctx, time.Millisecond) // a loop of dials must not stop virtual time
 	n.mu.Lock()
 	n.dials++
 	n.rates[dialPeriod{name, time.Now().Truncate(10 * time.Second)}]++

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/adapters/dial"
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/wire"
 	"github.com/tikvx/tikvx/app/query"
@@ -196,7 +197,7 @@ func keepCalling(t *testing.T, db *tikvx.Client, calls []singleCall, interval, t
 	var callers sync.WaitGroup
 	for _, c := range calls {
 		callers.Go(func() {
-			for ; ctx.Err() == nil; pause(ctx, interval) {
+			for ; ctx.Err() == nil; dial.Sleep(ctx, interval) {
 				_ = c.within(ctx, db, timeout)
 			}
 		})
