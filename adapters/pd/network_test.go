@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/tikvx/tikvx/adapters/clock"
 	"github.com/tikvx/tikvx/adapters/dial"
+	"github.com/tikvx/tikvx/adapters/dial/dialtest"
 	"github.com/tikvx/tikvx/adapters/pd"
 )
 
@@ -23,7 +23,7 @@ import (
 // without closing them.
 type network struct {
 	mu        sync.Mutex
-	listeners map[string]*bufconn.Listener
+	listeners map[string]*dialtest.Listener
 	conns     []*conn
 	// acceptDelay is how long servers take to accept a connection.
 	acceptDelay time.Duration
@@ -32,12 +32,12 @@ type network struct {
 // inVirtualTime runs a test with an in-memory network, in virtual time.
 func inVirtualTime(t *testing.T, test func(t *testing.T, n *network)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) { test(t, &network{listeners: map[string]*bufconn.Listener{}}) })
+	synctest.Test(t, func(t *testing.T) { test(t, &network{listeners: map[string]*dialtest.Listener{}}) })
 }
 
 // listen returns a listener and its address.
 func (n *network) listen() (net.Listener, string) {
-	listener := bufconn.Listen(64 << 10)
+	listener := dialtest.NewListener(&net.TCPAddr{}, 64<<10)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	address := fmt.Sprintf("server-%d:2379", len(n.listeners))

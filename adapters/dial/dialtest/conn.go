@@ -38,10 +38,12 @@ func (c *conn) Write(b []byte) (n int, err error) {
 	p := c.out
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for n < len(b) {
+	for {
 		switch room := p.capacity - p.data.Len(); {
 		case p.reader.closed || p.writer.closed:
 			return n, io.ErrClosedPipe
+		case n == len(b):
+			return n, nil
 		case room > 0:
 			written, _ := p.data.Write(b[n:min(n+room, len(b))])
 			n += written
@@ -52,7 +54,6 @@ func (c *conn) Write(b []byte) (n int, err error) {
 			p.changed.Wait()
 		}
 	}
-	return n, nil
 }
 
 // Close implements net.Conn. The other end can still read what was written.

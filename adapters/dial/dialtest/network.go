@@ -9,24 +9,13 @@ import (
 	"net"
 	"net/netip"
 	"sync"
-
-	"google.golang.org/grpc/test/bufconn"
 )
 
 // Network connects clients and servers in memory. The zero value is ready for use. Safe for concurrent use.
 type Network struct {
 	mu        sync.Mutex
-	listeners map[string]listener
+	listeners map[string]*Listener
 }
-
-// listener is an in-memory listener with an address of the form host:port.
-type listener struct {
-	*bufconn.Listener
-	address net.Addr
-}
-
-// Addr implements net.Listener.
-func (l listener) Addr() net.Addr { return l.address }
 
 // socketBuffer is the number of bytes that a connection holds in each direction.
 const socketBuffer = 256 << 10
@@ -36,10 +25,10 @@ func (n *Network) Listen() net.Listener {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.listeners == nil {
-		n.listeners = map[string]listener{}
+		n.listeners = map[string]*Listener{}
 	}
 	at := netip.AddrPortFrom(netip.IPv6Loopback(), uint16(1+len(n.listeners)))
-	l := listener{bufconn.Listen(socketBuffer), net.TCPAddrFromAddrPort(at)}
+	l := NewListener(net.TCPAddrFromAddrPort(at), socketBuffer)
 	n.listeners[at.String()] = l
 	return l
 }
