@@ -356,12 +356,12 @@ func (o *operation) reportEnd(hosted bool) {
 	}
 }
 
-// jobFailure returns the failure of a background operation, or nil. Cleanup that Close has abandoned has failed too,
-// because its locks may remain.
+// jobFailure returns the failure of a background operation, or nil. Cleanup that Close has abandoned fails with
+// [sm.FailCancelled], because its locks may remain.
 func (o *operation) jobFailure() *sm.Failure {
 	failure := o.lateFailure()
 	if _, ok := o.machine.(cleaner); ok && failure == nil && o.closed && o.broken == nil && !o.machine.Done() {
-		return &sm.Failure{Code: sm.FailDeadline, Text: "the client was closed first; other clients resolve its locks"}
+		return &sm.Failure{Code: sm.FailCancelled}
 	}
 	return failure
 }

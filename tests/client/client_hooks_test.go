@@ -218,6 +218,7 @@ func TestCloseEndsBackgroundRequestsForHooks(t *testing.T) {
 type failedJobs struct {
 	mu    sync.Mutex
 	count map[string]int
+	last  error
 }
 
 func (f *failedJobs) OnBackground(_ context.Context, b ports.Background) {
@@ -225,6 +226,7 @@ func (f *failedJobs) OnBackground(_ context.Context, b ports.Background) {
 	defer f.mu.Unlock()
 	if b.Err != nil {
 		f.count[b.Job]++
+		f.last = b.Err
 	}
 }
 
@@ -254,6 +256,10 @@ func TestHooksSeeAbandonedCleanupAsFailure(t *testing.T) {
 			require.NoError(t, errorOf(open.Lock(t.Context(), [][]byte{b("k")})))
 			require.Equal(t, name != "none", db.Close(t.Context()) != nil, name)
 			require.Equal(t, c.failed, jobs.count, name)
+			if name != "none" {
+				require.ErrorIs(t, jobs.last, app.ErrClosed, name)
+				require.Equal(t, app.Unknown, app.OutcomeOf(jobs.last), name)
+			}
 		})
 	}
 }
