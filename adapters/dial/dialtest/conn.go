@@ -21,13 +21,13 @@ func (c *conn) Read(b []byte) (int, error) {
 		switch {
 		case p.reader.closed:
 			return 0, io.ErrClosedPipe
+		case p.reader.expired():
+			return 0, os.ErrDeadlineExceeded
 		case p.data.Len() > 0:
 			p.changed.Broadcast()
 			return p.data.Read(b)
 		case p.writer.closed:
 			return 0, io.EOF
-		case p.reader.expired():
-			return 0, os.ErrDeadlineExceeded
 		}
 		p.changed.Wait()
 	}
@@ -42,14 +42,15 @@ func (c *conn) Write(b []byte) (n int, err error) {
 		switch room := p.capacity - p.data.Len(); {
 		case p.reader.closed || p.writer.closed:
 			return n, io.ErrClosedPipe
-		case n == len(b):
-			return n, nil
-		case room > 0:
+		case p.writer.expired():
+			return n, os.ErrDeadlineExceeded
+		case room > 0 || len(b) == 0:
 			written, _ := p.data.Write(b[n:min(n+room, len(b))])
 			n += written
 			p.changed.Broadcast()
-		case p.writer.expired():
-			return n, os.ErrDeadlineExceeded
+			if n == len(b) {
+				return n, nil
+			}
 		default:
 			p.changed.Wait()
 		}
