@@ -79,7 +79,11 @@ func (rn *runner) test(ctx context.Context, e *entry) result {
 // now pass the same check in a quarter of the time limit.
 func (t *tree) confirmHang(ctx context.Context, v verdict) error {
 	base, err := t.try(ctx, v.by, "", v.exceeded)
-	if err == nil && base.took > v.exceeded/4 {
+	switch {
+	case err != nil:
+	case base.by.killer != "":
+		return fmt.Errorf("%s timed out, and fails without the mutant too: %s", v.by, base.summary)
+	case base.took > v.exceeded/4:
 		return fmt.Errorf("%s timed out after %v, but takes %v without the mutant", v.by, v.exceeded, base.took)
 	}
 	return err
@@ -117,8 +121,10 @@ func (t *tree) seeds(ctx context.Context, k kill, mutant string) (verdict, error
 		}
 		return v, nil
 	}
-	// A crash, such as a stack overflow, ends the program without a result line. So does a signal, which proves nothing.
-	crashed := bytes.Contains(out, []byte("fatal error: ")) || bytes.Contains(out, []byte("panic: "))
+	// A crash, such as a stack overflow, ends the program without a result line. So do a signal and a machine without
+	// memory or threads, which prove nothing.
+	has := func(text string) bool { return bytes.Contains(out, []byte(text)) }
+	crashed := (has("fatal error: ") || has("panic: ")) && !has("out of memory") && !has("newosproc")
 	if errors.Is(err, errKilled) && crashed {
 		v.by, err = kill{bySeeds, first}, nil
 	}

@@ -23,9 +23,11 @@ func scriptedTree(t *testing.T, script string) *tree {
 
 func TestCrashKillsMutantButSignalDoesNot(t *testing.T) {
 	for script, killed := range map[string]bool{
-		"echo 'fatal error: stack overflow'; exit 2": true,
-		"echo 'SIGQUIT: quit'; exit 2":               false,
-		"kill -9 $$":                                 false,
+		"echo 'fatal error: stack overflow'; exit 2":         true,
+		"echo 'SIGQUIT: quit'; exit 2":                       false,
+		"echo 'fatal error: runtime: out of memory'; exit 2": false,
+		"echo 'fatal error: newosproc'; exit 2":              false,
+		"kill -9 $$":                                         false,
 	} {
 		rn := runner{tree: scriptedTree(t, script)}
 		r := rn.test(t.Context(), &entry{name: "m", kills: []string{bySeeds}})
@@ -46,5 +48,9 @@ func TestTimeoutKillsMutantOnlyIfBaselineIsQuick(t *testing.T) {
 		require.Positive(t, r.exceeded)
 		r.exceeded = time.Microsecond
 		require.ErrorContains(t, rn.tree.confirmHang(t.Context(), r.verdict), "without the mutant")
+
+		require.NoError(t, os.WriteFile(rn.tree.programs["tests/mutants/hunt"].binary, []byte("#!/bin/sh\n"+script), 0o755))
+		r.exceeded = time.Minute
+		require.ErrorContains(t, rn.tree.confirmHang(t.Context(), r.verdict), "fails without the mutant")
 	}
 }
