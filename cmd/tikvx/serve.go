@@ -3,9 +3,11 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"strconv"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -198,7 +200,10 @@ func (f *serveFlags) openControl(t *target, cluster *serve.Cluster, address stri
 		cfg.Rarer = demoFaultRateDivisor
 	}
 	port, err := control.Start(cluster, cfg)
-	if err == nil {
+	switch {
+	case errors.Is(err, syscall.EADDRINUSE):
+		return nil, fmt.Errorf("%w; give --control another port, or port 0 to pick a free one", err)
+	case err == nil:
 		warnExposed(t, address, "inject faults, see keys and delete them")
 	}
 	return port, err

@@ -239,6 +239,8 @@ func TestServe(t *testing.T) {
 		require.Contains(t, taken, "use --listen 127.0.0.1:0")
 		_, _, taken = call(t, "serve", "--listen", "127.0.0.1:0", "--stores", "1", "--store-ports", port)
 		require.Contains(t, taken, "give other --store-ports")
+		_, _, taken = call(t, "serve", "--listen", "127.0.0.1:0", "--stores", "1", "--control", pd)
+		require.Contains(t, taken, "give --control another port")
 
 		require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
 		rest, err := io.ReadAll(out)
