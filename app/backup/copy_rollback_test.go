@@ -110,12 +110,12 @@ func TestFolderThatWentBackAloneStaysRestorable(t *testing.T) {
 // The old subfolder has exact and inexact segments, although the cluster's keys are the same throughout.
 func TestRollbackIsComparedWithBothKindsOfSegments(t *testing.T) {
 	for _, cause := range []string{"a key comes and goes", "the proof fails"} {
-		forEachAccess(t, func(t *testing.T, _ *memStore, opts *CopyOptions) {
+		forEachAccess(t, func(t *testing.T, store *memStore, opts *CopyOptions) {
 			simulate(t, sim.Config{}, func(w *world) {
 				w.opts.Copy = opts
 				w.copyOnce()
 				snapshot := w.disk.copy()
-				w.write(data{"a": "1"})
+				at := w.write(data{"a": "1"})
 				w.copyOnce()
 				remove, mismatches := func() {}, 0
 				if cause == "the proof fails" {
@@ -133,6 +133,7 @@ func TestRollbackIsComparedWithBothKindsOfSegments(t *testing.T) {
 				w.copyOnce()
 				require.Contains(w, w.logged(), moveWarning)
 				require.EqualValues(w, mismatches, w.progress().FolderMismatches)
+				w.requireVerdict(w.copied(store), at, data{"a": "1"}) // the old subfolder still restores the period
 			})
 		})
 	}
