@@ -20,7 +20,7 @@ type stall struct {
 // recordStall records how an attempt failed. f is nil if there was no response.
 func (e *callState) recordStall(t *sim.Attempt, f *ports.RegionFault) {
 	e.stall = stall{}
-	if t.Client.Locating() {
+	if t.Client.Locating() || t.Client.AwaitsAddress() {
 		return // the call may be waiting for the PD query in flight
 	}
 	if f == nil || f.Kind == ports.FaultNotLeader && f.Leader == (ports.Peer{}) {

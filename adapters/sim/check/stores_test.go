@@ -10,6 +10,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/check"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/ports/porttest"
 )
 
 // clientScript simulates a client's requests to a region with peers 11 to 13 on stores 1 to 3, one event every 10 ms.
@@ -429,6 +430,24 @@ func TestNeedlessBackoffIsReported(t *testing.T) {
 			}
 			require.Empty(t, c.Wrong())
 		})
+	}
+}
+
+// Another call may have learnt of a leader whose address PD has yet to return. The periodic list of all stores delays
+// no call.
+func TestBackoffMayIncludeTheWaitForAnAddress(t *testing.T) {
+	for kind, reports := range map[ports.QueryKind]int{ports.QueryStore: 0, ports.QueryStores: 1} {
+		c := newClientScript(t)
+		c.send(1, 2)
+		c.answer(1, ports.FaultNone)
+		c.send(2, 1)
+		c.world.SilencePD(time.Second)
+		query := &ports.Query{Kind: kind, Store: 3}
+		c.client.Ask(query, c.world.Now().Add(time.Second), ports.Tok{}, make(porttest.Mailbox, 1))
+		c.answer(2, ports.FaultNotLeader)
+		c.wait(500 * time.Millisecond)
+		c.send(2, 1)
+		require.Len(t, c.Wrong(), reports, kind)
 	}
 }
 

@@ -28,6 +28,13 @@ func (c *Client) Vain(id ports.StoreID) ports.Instant { return c.addressMissingA
 // Locating reports whether the client has a region lookup in flight.
 func (c *Client) Locating() bool { return c.regionLookups > 0 }
 
+// AwaitsAddress reports whether the client has a lookup of one store's address in flight.
+func (c *Client) AwaitsAddress() bool {
+	return slices.ContainsFunc(c.queries, func(q *pendingQuery) bool {
+		return q.isPlacement && q.query.Kind == ports.QueryStore
+	})
+}
+
 // FailedLookups returns the number of the client's region lookups that have ended with an error.
 func (c *Client) FailedLookups() int { return c.failedLookups }
 
