@@ -12,17 +12,15 @@ import (
 // Once d has passed, sleep also waits for its turn in a simulation, whichever event has woken it. What the caller does
 // next then does not depend on a race with the goroutine that ends the lease at the same instant.
 func sleep(ctx context.Context, db *app.Client, d time.Duration) {
-	if d <= 0 { // timers that are due at once can crash the race detector in a synctest bubble (go.dev/issue/78156)
-		awaitTurn(db)
-		return
-	}
 	due := time.Now().Add(d)
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	case <-db.Done():
+	if d > 0 { // timers that are due at once can crash the race detector in a synctest bubble (go.dev/issue/78156)
+		timer := time.NewTimer(d)
+		defer timer.Stop()
+		select {
+		case <-timer.C:
+		case <-ctx.Done():
+		case <-db.Done():
+		}
 	}
 	if !time.Now().Before(due) {
 		awaitTurn(db)
