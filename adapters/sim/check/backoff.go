@@ -18,14 +18,19 @@ type stall struct {
 }
 
 // recordStall records how an attempt failed. f is nil if there was no response.
-func (e *callState) recordStall(t *sim.Attempt, f *ports.RegionFault) {
+func (m *Stores) recordStall(e *callState, t *sim.Attempt, f *ports.RegionFault) {
 	e.stall = stall{}
-	if t.Client.Locating() || t.Client.AwaitsAddress() {
-		return // the call may be waiting for the PD query in flight
-	}
-	if f == nil || f.Kind == ports.FaultNotLeader && f.Leader == (ports.Peer{}) {
+	if (f == nil || f.Kind == ports.FaultNotLeader && f.Leader == (ports.Peer{})) && !m.mayAwaitPD(t) {
 		e.stall = stall{at: t.Client.Now(), version: t.Header.Region}
 	}
+}
+
+// mayAwaitPD reports whether the call of t may wait for a PD query in flight: a region lookup, or the lookup of the
+// address of a store that has a peer of its region.
+func (m *Stores) mayAwaitPD(t *sim.Attempt) bool {
+	r := m.region(t.Header.Region.ID)
+	return t.Client.Locating() ||
+		r != nil && slices.ContainsFunc(r.Peers, func(p ports.Peer) bool { return t.Client.AwaitsAddress(p.Store) })
 }
 
 // Queued records how the client's limit on requests in flight to a store has delayed attempt t. Since its previous

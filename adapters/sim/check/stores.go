@@ -377,7 +377,7 @@ func (m *Stores) onRegionError(a *clientState, t *sim.Attempt, f *ports.RegionFa
 	}
 	if m.sent.isLatest(t) {
 		a.callOf(t).recordRegionError(t, f)
-		a.callOf(t).recordStall(t, f)
+		m.recordStall(a.callOf(t), t, f)
 	}
 	a.recordStaleEpoch(t, f)
 	s.dead = false
@@ -423,7 +423,7 @@ func (m *Stores) Unanswered(t *sim.Attempt, cause ports.CauseKind) {
 		e := a.callOf(t)
 		e.lost = true
 		e.recordTried(t.To.Store)
-		e.recordStall(t, nil)
+		m.recordStall(e, t, nil)
 	}
 }
 

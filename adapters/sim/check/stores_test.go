@@ -433,21 +433,22 @@ func TestNeedlessBackoffIsReported(t *testing.T) {
 	}
 }
 
-// Another call may have learnt of a leader whose address PD has yet to return. The periodic list of all stores delays
-// no call.
+// Another call may have learnt of a leader whose address PD has yet to return. No call waits for the address of a store
+// outside its region, or for the periodic list of all stores.
 func TestBackoffMayIncludeTheWaitForAnAddress(t *testing.T) {
-	for kind, reports := range map[ports.QueryKind]int{ports.QueryStore: 0, ports.QueryStores: 1} {
+	for query, reports := range map[*ports.Query]int{
+		{Kind: ports.QueryStore, Store: 3}: 0, {Kind: ports.QueryStore, Store: 4}: 1, {Kind: ports.QueryStores, Store: 3}: 1,
+	} {
 		c := newClientScript(t)
 		c.send(1, 2)
 		c.answer(1, ports.FaultNone)
 		c.send(2, 1)
 		c.world.SilencePD(time.Second)
-		query := &ports.Query{Kind: kind, Store: 3}
 		c.client.Ask(query, c.world.Now().Add(time.Second), ports.Tok{}, make(porttest.Mailbox, 1))
 		c.answer(2, ports.FaultNotLeader)
 		c.wait(500 * time.Millisecond)
 		c.send(2, 1)
-		require.Len(t, c.Wrong(), reports, kind)
+		require.Len(t, c.Wrong(), reports, "%+v", query)
 	}
 }
 

@@ -28,10 +28,10 @@ func (c *Client) Vain(id ports.StoreID) ports.Instant { return c.addressMissingA
 // Locating reports whether the client has a region lookup in flight.
 func (c *Client) Locating() bool { return c.regionLookups > 0 }
 
-// AwaitsAddress reports whether the client has a lookup of one store's address in flight.
-func (c *Client) AwaitsAddress() bool {
+// AwaitsAddress reports whether the client has a lookup of the store's address in flight.
+func (c *Client) AwaitsAddress(id ports.StoreID) bool {
 	return slices.ContainsFunc(c.queries, func(q *pendingQuery) bool {
-		return q.isPlacement && q.query.Kind == ports.QueryStore
+		return q.isPlacement && q.query.Kind == ports.QueryStore && q.query.Store == id
 	})
 }
 
