@@ -88,3 +88,13 @@ func (h updateStart) OnCallStart(ctx context.Context, start app.CallStart) conte
 }
 
 func (updateStart) OnCallEnd(context.Context, app.CallEnd) {}
+
+// Timers that are due at once can crash the race detector. A timer shows as an allocation.
+func TestSleepWithoutDurationStartsNoTimer(t *testing.T) {
+	run(t, func(w *world) {
+		turn := testing.AllocsPerRun(100, func() { awaitTurn(w.ada) })
+		for _, d := range []time.Duration{0, -time.Second} {
+			require.LessOrEqual(w, testing.AllocsPerRun(100, func() { sleep(w.ctx, w.ada, d) }), turn, d)
+		}
+	})
+}
