@@ -3,6 +3,7 @@ package jobqueue
 import (
 	"context"
 	"fmt"
+	"os"
 	"testing"
 	"time"
 
@@ -25,10 +26,10 @@ func withJobs(t *testing.T, n int, test func(*simtest.World, *Queue)) {
 	require.False(t, result.Failed(), "%v", result.Failures)
 }
 
-func TestClaimDoesNotStepOverEarlierJobs(t *testing.T) {
-	n := 10_000
-	if testing.Short() {
-		n = 300
+func TestLargeHistoryDoesNotSlowAClaim(t *testing.T) {
+	n := 5 * lanes
+	if os.Getenv("TIKVX_FULL_SIZE") != "" {
+		n = 10_000
 	}
 	withJobs(t, n, func(w *simtest.World, queue *Queue) {
 		w.NoErr(Work(w.Context(), queue, "ada", func(Job) {}))
