@@ -12,6 +12,7 @@ import (
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
+	"github.com/tikvx/tikvx/ports"
 )
 
 // withJobs runs a test once, without faults, on a queue that has n pending jobs.
@@ -32,16 +33,30 @@ func TestLargeHistoryDoesNotSlowAClaim(t *testing.T) {
 		n = 10_000
 	}
 	withJobs(t, n, func(w *simtest.World, queue *Queue) {
-		w.NoErr(Work(w.Context(), queue, "ada", func(Job) {}))
-		var before, after int
-		w.Do(func(world *sim.World) { before = world.SkippedKeys() })
-		_, ok, err := queue.Claim(w.Context(), "bob")
-		w.NoErr(err)
-		require.False(w, ok)
-		w.Do(func(world *sim.World) { after = world.SkippedKeys() })
-		t.Logf("after %d jobs, a claim steps over %d keys", n, after-before)
-		require.Positive(w, after-before)
-		require.LessOrEqual(w, after-before, lanes)
+		// A scan's cost is the deleted keys that it steps over and the pairs that it returns.
+		returned, most := 0, 0
+		w.Do(func(world *sim.World) {
+			world.Intercept(ports.VerbScan, func(x *sim.Exchange) {
+				x.OnReply(func(r ports.Reply) { returned += len(r.(*ports.ScanReply).Pairs) })
+			})
+		})
+		scanned := func() (keys int) {
+			w.Do(func(world *sim.World) { keys = world.SkippedKeys() + returned })
+			return keys
+		}
+		for claims := range n + 1 {
+			before := scanned()
+			job, ok, err := queue.Claim(w.Context(), "ada")
+			w.NoErr(err)
+			most = max(most, scanned()-before)
+			require.Equal(w, claims < n, ok)
+			if ok {
+				w.NoErr(queue.Finish(w.Context(), "ada", job))
+			}
+		}
+		t.Logf("with %d jobs, a claim steps over up to %d keys", n, most)
+		require.Positive(w, most)
+		require.LessOrEqual(w, most, lanes)
 	})
 }
 
