@@ -82,9 +82,10 @@ func (r *simulation) finishedTxns() map[ports.Timestamp]bool {
 	}
 	once := counts[sim.FaultDuplicate]+counts[sim.FaultLateDuplicate] == 0
 	// If a repeated commit finds no lock, the client needs PD to tell a rollback from a commit record that GC has removed.
-	// After PD faults, unknown outcomes are therefore skipped.
-	unverifiable := r.runsGC() && counts[sim.FaultSilentPD]+counts[sim.FaultRestartPD] > 0
+	// It asks even if no GC runs. After PD faults, such a transaction may therefore stay unknown and keep its locks.
+	pdFailed := counts[sim.FaultSilentPD]+counts[sim.FaultRestartPD] > 0
 	for _, t := range r.workload.Txns() {
+		unverifiable := pdFailed && r.observer.retries.foundNoLock[t.Start]
 		if t.Outcome == check.Unknown && (unverifiable || r.observer.retries.outlastedGrace(t.Start)) {
 			continue
 		}

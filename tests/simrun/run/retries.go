@@ -13,6 +13,8 @@ type retries struct {
 	mostPolls int
 	// primaries has the times of the first and the last request that commits each transaction's primary.
 	primaries map[ports.Timestamp][2]ports.Instant
+	// foundNoLock holds the transactions whose repeated commit of the primary has found no lock.
+	foundNoLock map[ports.Timestamp]bool
 }
 
 const (
@@ -23,7 +25,9 @@ const (
 )
 
 func newRetries() retries {
-	return retries{polls: map[lockID]int{}, primaries: map[ports.Timestamp][2]ports.Instant{}}
+	return retries{
+		polls: map[lockID]int{}, primaries: map[ports.Timestamp][2]ports.Instant{}, foundNoLock: map[ports.Timestamp]bool{},
+	}
 }
 
 func (r *retries) onPrewritten(q *ports.PrewriteRequest, reply *ports.PrewriteReply) {
@@ -44,6 +48,13 @@ func (r *retries) onCommitSubmitted(q *ports.CommitRequest, at ports.Instant) {
 	}
 	span[1] = at
 	r.primaries[q.StartTS] = span
+}
+
+func (r *retries) onCommitFailed(q *ports.CommitRequest, err *ports.KeyError) {
+	span := r.primaries[q.StartTS]
+	if _, missing := err.MissingLock(); missing && q.IsPrimary && span[1] > span[0] {
+		r.foundNoLock[q.StartTS] = true
+	}
 }
 
 // requestsPerKey returns the requests that a key needs for its prewrite, its commit and the longest wait for a lock.
