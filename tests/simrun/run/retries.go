@@ -1,6 +1,7 @@
 package run
 
 import (
+	"bytes"
 	"time"
 
 	"github.com/tikvx/tikvx/ports"
@@ -13,7 +14,7 @@ type retries struct {
 	mostPolls int
 	// primaries has the times of the first and the last request that commits each transaction's primary.
 	primaries map[ports.Timestamp][2]ports.Instant
-	// foundNoLock holds the transactions whose repeated commit of the primary has found no lock.
+	// foundNoLock holds the transactions whose repeated commit has found no lock on the primary.
 	foundNoLock map[ports.Timestamp]bool
 }
 
@@ -52,7 +53,8 @@ func (r *retries) onCommitSubmitted(q *ports.CommitRequest, at ports.Instant) {
 
 func (r *retries) onCommitFailed(q *ports.CommitRequest, err *ports.KeyError) {
 	span := r.primaries[q.StartTS]
-	if _, missing := err.MissingLock(); missing && q.IsPrimary && span[1] > span[0] {
+	key, missing := err.MissingLock() // may have a keyspace's prefix
+	if missing && bytes.HasSuffix(key, q.Primary) && span[1] > span[0] {
 		r.foundNoLock[q.StartTS] = true
 	}
 }
