@@ -22,7 +22,7 @@ type writes struct {
 	// hasAssertions is set if a mutation has an assertion. assertionMayFail is set if the locked version of such a key is
 	// not known to satisfy the assertion.
 	hasAssertions, assertionMayFail bool
-	// primaryContended is set if an earlier run of the transaction has had a conflict on the primary.
+	// primaryContended is set if the transaction is likely to have a conflict on the primary.
 	primaryContended bool
 	// hasSharedLocks is set if a key has a shared lock, and primaryLocked if the primary has a pessimistic lock.
 	// assertedKeys are the keys of the application's assertions.

@@ -66,13 +66,17 @@ func TestConflictKeyBecomesThePrimaryUnlessThatIsFixed(t *testing.T) {
 		locks                       Locks
 		first                       bool
 	}{
-		"written":              {"b", "a", "b", Locks{}, true},
-		"no conflict":          {"", "a", "a", Locks{}, false},
-		"not written":          {"r", "a", "a", Locks{}, false},
-		"no other key is read": {"b", "b", "a", Locks{}, false},
-		"named by the ID":      {"b", "a", "b", Locks{Keys: [][]byte{b}, Primary: b}, true},
-		"another ID":           {"b", "a", "a", Locks{Keys: [][]byte{a}, Primary: a}, false},
-		"pessimistic":          {"b", "a", "a", Locks{ForUpdateTS: 1}, false},
+		"written":                    {"b", "a", "b", Locks{}, true},
+		"no conflict":                {"", "a", "a", Locks{}, false},
+		"no conflict, a key outside": {"", "b", "a", Locks{}, true},
+		"not written, a key outside": {"r", "b", "a", Locks{}, true},
+		"nothing is written inside":  {"", "c", "a", Locks{}, false},
+		"a key outside, another ID":  {"", "b", "b", Locks{Keys: [][]byte{b}, Primary: b}, false},
+		"not written":                {"r", "a", "a", Locks{}, false},
+		"no other key is read":       {"b", "b", "a", Locks{}, false},
+		"named by the ID":            {"b", "a", "b", Locks{Keys: [][]byte{b}, Primary: b}, true},
+		"another ID":                 {"b", "a", "a", Locks{Keys: [][]byte{a}, Primary: a}, false},
+		"pessimistic":                {"b", "a", "a", Locks{ForUpdateTS: 1}, false},
 	} {
 		p := params(view(t, "put a 1", "put b 1"))
 		p.Locks, p.ConflictKey, p.Reads = c.locks, []byte(c.conflict), new(serial.ReadSet)
@@ -83,5 +87,21 @@ func TestConflictKeyBecomesThePrimaryUnlessThatIsFixed(t *testing.T) {
 		require.Equal(t, m.Primary(), m.writes.keys[m.writes.primary], name)
 		require.Equal(t, m.Primary(), m.Locked()[m.writes.primaryInLocked], name)
 		require.Equal(t, c.first, m.writes.primaryContended, name)
+	}
+}
+
+func TestFirstKeyOutsideTheScannedRangesIsLockedFirst(t *testing.T) {
+	for primary, ranges := range map[string][]string{
+		"a": {"bc"}, "b": {"ce", "ab"}, "c": {"de", "bc", "ab"}, "d": {"bc", "ad"},
+	} {
+		p := params(view(t, "put a 1", "put b 1", "put c 1", "put d 1"))
+		p.Reads = new(serial.ReadSet)
+		for _, r := range ranges {
+			p.Reads.End(p.Reads.Scan(ports.KeyRange{Start: []byte(r[:1]), End: []byte(r[1:])}, false, false, buffer.View{}))
+		}
+		var m Commit
+		m.Init(p)
+		require.Equal(t, primary, string(m.Primary()), ranges)
+		require.True(t, m.writes.primaryContended, ranges)
 	}
 }
