@@ -19,7 +19,7 @@ import (
 // rolls back a transaction whose client has crashed.
 type acquireBatch struct {
 	// noWait is set if the next request must not wait for locks. A finished transaction's lock was just removed, and the
-	// store would report that transaction's next lock only after the wait.
+	// store would report that transaction's lock on another key of the batch only after the wait.
 	noWait bool
 	// probing is set if the last request would have waited for locks without [AcquireParams].Probe, and has met no
 	// expired lock.
@@ -238,6 +238,10 @@ func (a *Acquire) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.K
 	}
 	if b := &w.Data.batch; b.blockedSince == 0 || b.blocker != locks[0].StartTS {
 		b.blocker, b.blockedSince = locks[0].StartTS, now
+		if a.skipsStatusCheck(now, locks) {
+			a.waitAgain(env, now, i, &locks[0], out)
+			return
+		}
 	}
 	a.noteUndetectedWait(env, now, i, &locks[0])
 	w.Data.batch.blockerCommitting = a.params.Brief && !locks[0].Pessimistic() && locks[0].StartTS > a.params.StartTS
@@ -246,6 +250,28 @@ func (a *Acquire) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.K
 		WaitDeadline: max(a.params.Patience, 1),
 	}, locks, out)
 	a.onResolving(env, now, i, out)
+}
+
+// skipsStatusCheck reports whether a batch that has met a new holder repeats its wait without a status check. On a hot
+// key each wait ends at another holder, and the checks would delay the holders' commits. A store reports a lock's age
+// only if the lock was written during the wait (tikv: src/server/lock_manager/waiter_manager.rs, update_waiter).
+//
+// A check cannot remove a primary lock that has not expired. A secondary lock may be left over from a commit, so its
+// check is put off only by the short wait of a transaction that holds locks. The check is also needed to end a call
+// whose lock wait is over, or Brief.
+func (a *Acquire) skipsStatusCheck(now ports.Instant, locks []ports.Lock) bool {
+	l := &locks[0]
+	justLocked := len(locks) == 1 && len(l.Shared) == 0 && l.DurationToLastUpdate > 0 && !a.anyExpired(now, locks)
+	return justLocked && (bytes.Equal(l.Key, l.Primary) || a.holdsLocks()) && now < a.params.Patience && !a.params.Brief
+}
+
+// waitAgain resends worker i's batch, and records the lock that it waits for.
+func (a *Acquire) waitAgain(env *sm.Env, now ports.Instant, i int, l *ports.Lock, out *sm.Effects) {
+	env.BlockedBy(sm.Blocker{Waiter: a.params.StartTS, Holder: l.StartTS, Keys: [][]byte{bytes.Clone(l.Key)}})
+	env.MetLock(l.StartTS, false)
+	a.fan.Worker(i).Call.Blocked(sm.Wait{Holder: l.StartTS, Seen: env.Clock.TS})
+	a.fan.Again(env, now, i, out)
+	a.onWorker(env, now, i, out)
 }
 
 // presumedLocks returns the locks to remove for met, whose transaction has finished. The store reports one lock at a
@@ -312,7 +338,7 @@ func (a *Acquire) onResolving(env *sm.Env, now ports.Instant, i int, out *sm.Eff
 		delay := min(maxLockBackoff(r), max(a.params.Patience.Sub(now), time.Millisecond))
 		a.fan.Pause(env, now, i, backoff.TxnLock, delay, out)
 	} else {
-		b.noWait = expectsMore
+		b.noWait = expectsMore && len(w.Batch.Keys) > 1
 		a.fan.Again(env, now, i, out)
 	}
 	a.onWorker(env, now, i, out)

@@ -197,3 +197,78 @@ func forcedReply(args []string) ports.Event {
 	}
 	return coretest.Reply(&ports.PessimisticLockReply{Results: []ports.LockResult{result}})
 }
+
+// meetLock starts a call, and ends its first wait after 900 ms with a lock of the given age.
+func meetLock(t *testing.T, p AcquireParams, lock string, age uint64) *coretest.Runner {
+	_, r := newAcquire(p)
+	r.Env.NoteBlockers, r.Env.NoteLocks = true, true
+	r.Script(t, "start")
+	endWait(r, lock, age)
+	return r
+}
+
+// endWait responds to the last request after 900 ms with a lock of the given age.
+func endWait(r *coretest.Runner, lock string, age uint64) {
+	errs := keyErrors([]string{"locked", lock})
+	errs[0].Lock.DurationToLastUpdate = age
+	r.Now = r.Now.Add(LockWait)
+	r.RespondLast(coretest.Reply(&ports.PessimisticLockReply{Errors: errs}))
+}
+
+// lastLockRequest returns the lock request that the last step has sent, or nil.
+func lastLockRequest(r *coretest.Runner) *ports.PessimisticLockRequest {
+	for _, e := range r.Effects {
+		if q, ok := e.Request.(*ports.PessimisticLockRequest); ok {
+			return q
+		}
+	}
+	return nil
+}
+
+func TestWaitIsRepeatedWithoutStatusCheckOnlyBehindANewHolder(t *testing.T) {
+	const primary, secondary = "a<a@T900,pessimistic", "a<p@T900,pessimistic"
+	usual, holdsLocks := func(*AcquireParams) {}, func(p *AcquireParams) { p.First = false }
+	for name, c := range map[string]struct {
+		lock    string
+		age     uint64
+		change  func(*AcquireParams)
+		checked bool
+	}{
+		"locked during the wait": {primary, 800, usual, false},
+		"locked before the wait": {primary, 0, usual, true},
+		"expired":                {primary + ",ttl=500", 1, usual, true},
+		"secondary, long wait":   {secondary, 1, usual, true},
+		"secondary, short wait":  {secondary, 1, holdsLocks, false},
+		"shared":                 {"a{a<p@T900,pessimistic}", 1, holdsLocks, true},
+		"the lock wait is over":  {primary, 1, func(p *AcquireParams) { p.Patience = began.Add(LockWait) }, true},
+		"no lock wait":           {primary, 1, func(p *AcquireParams) { p.Patience = 0 }, true},
+		"brief":                  {primary, 1, func(p *AcquireParams) { p.Brief = true }, true},
+	} {
+		p := acquireParams("a")
+		c.change(&p)
+		r := meetLock(t, p, c.lock, c.age)
+		require.Equal(t, c.checked, lastLockRequest(r) == nil, name)
+		require.Equal(t, []sm.Blocker{{Waiter: p.StartTS, Holder: ms(900), Keys: p.Keys}}, r.Env.Blockers, name)
+		if !c.checked {
+			require.Equal(t, ms(900), r.Env.TakeHolder(), name)
+		}
+	}
+}
+
+// A store also resets a lock's age when the same transaction locks the key again.
+func TestSameHolderIsCheckedWhateverItsLocksAge(t *testing.T) {
+	r := meetLock(t, acquireParams("a"), "a<a@T900,pessimistic", 1)
+	endWait(r, "a<a@T901,pessimistic", 1)
+	require.NotNil(t, lastLockRequest(r))
+	endWait(r, "a<a@T901,pessimistic", 1)
+	require.Nil(t, lastLockRequest(r))
+}
+
+// A finished transaction can have left another lock only on another key.
+func TestSingleKeyWaitsAgainAfterItsHolderHasFinished(t *testing.T) {
+	for _, keys := range [][]string{{"a"}, {"a", "b"}} {
+		r := meetLock(t, acquireParams(keys...), "a<a@T900,pessimistic", 0)
+		r.Script(t, "present #2 T1900\nstatus #3 committed T1800")
+		require.Equal(t, len(keys) == 1, lastLockRequest(r).WaitTimeout > 0, keys)
+	}
+}
