@@ -84,9 +84,11 @@ type lockWaiter struct {
 }
 
 const (
+	// responseTime is the time within which an idle store responds, even while the key stays locked ([txn.LockWait]).
+	responseTime = time.Second
 	// activeTimeout is how long the active call may block its queue without getting a response, since its request may be
-	// lost. A store responds within this time even while the key stays locked ([txn.LockWait]).
-	activeTimeout = time.Second
+	// lost. It leaves time for the queue of a busy store, which each call that is admitted early would lengthen.
+	activeTimeout = 2 * responseTime
 	// offerTimeout is how long the active call may block its queue while it waits for an [AdmitHook].
 	offerTimeout = 10 * time.Millisecond
 	// queueStallTimeout is how long a queue of lock holders may stall before its calls go to the store. It is the delay
@@ -102,7 +104,7 @@ const (
 // anyway.
 func (c *Client) enterQueue(ctx context.Context, p *txn.AcquireParams, inStatement bool) *lockWaiter {
 	now := c.driver.Now()
-	if !p.First && (inStatement || p.Shared) || !p.Move || p.Brief || p.Patience < now.Add(activeTimeout) {
+	if !p.First && (inStatement || p.Shared) || !p.Move || p.Brief || p.Patience < now.Add(responseTime) {
 		return nil
 	}
 	end := p.Patience.Add(-max(p.Patience.Sub(now)/reserveDivisor, time.Millisecond))
@@ -159,7 +161,7 @@ func (qs *lockQueues) nextWait(w *lockWaiter, now, end ports.Instant) (*drive.Na
 		return nil, 0
 	}
 	q := qs.queues[w.id]
-	until := now.Add(activeTimeout)
+	until := now.Add(responseTime)
 	if q.waiting[0] == w {
 		if until = q.turnEnd(); until <= now {
 			q.admitFirst(now)

@@ -208,7 +208,7 @@ func TestLostRequestDelaysOthersBriefly(t *testing.T) {
 				err := h.holder.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
 					return lock(ctx, tx, "k")
 				}, app.Pessimistic())
-				if took := h.w.Now().Sub(begin); i > 0 && took > 1100*time.Millisecond {
+				if took := h.w.Now().Sub(begin); i > 0 && took > 2100*time.Millisecond {
 					err = errors.Join(err, fmt.Errorf("caller %d has waited for %v", i, took))
 				}
 				h.failure = errors.Join(h.failure, err)
