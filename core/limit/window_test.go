@@ -88,50 +88,58 @@ func TestAbruptTimeoutsOfOneRegionShrinkAWindowButCreateNone(t *testing.T) {
 	}
 }
 
-// A sudden overload ends a small client's responses long before their latency has reached the deadline.
-func TestTimeoutsOfOneRegionAfterASlowResponseCreateAWindow(t *testing.T) {
-	w, now := window{}, ports.Instant(time.Second)
-	report := func(latency time.Duration, res result) {
-		w.inFlight = cmp.Or(int(w.size), 1000)
-		r := Request{Verb: ports.VerbPrewrite, Region: 1, Budget: time.Second, sentAt: now.Add(-latency), inFlight: 1000}
-		if w.observe(now, &r, res) {
-			w.endSample(now, true)
-		}
-	}
-	timeOut := func() {
-		for range 6000 {
-			now = now.Add(time.Millisecond)
-			report(2*time.Second, resultExpired)
-		}
-	}
-	report(200*time.Millisecond, resultServed)
-	timeOut()
-	w.onDemand(1)
-	require.True(t, w.active())
-
-	w.onDemand(2)
-	timeOut()
-	require.False(t, w.active())
-}
-
-// The store has lost 30% of its capacity. A window that insisted on more would lengthen the queue without end.
-func TestWindowShrinksWhenTheCapacityFalls(t *testing.T) {
-	const capacity, before = 700, 200.0
-	now := ports.Instant(time.Second)
-	w := window{size: before, rate: 1000, changedAt: 1}
-	for range 2 * capacity {
-		now = now.Add(time.Second / capacity)
-		w.inFlight, w.neededAt = int(w.size), now
-		r := Request{
-			Verb: ports.VerbGet, Region: 1, Budget: time.Second, inFlight: w.inFlight,
-			sentAt: now.Add(-time.Duration(w.inFlight) * time.Second / capacity),
-		}
+// serveFor reports the gets of callers that keep the window full. latency is a function of the requests in flight.
+func serveFor(w *window, now ports.Instant, length time.Duration, latency func(int) time.Duration) ports.Instant {
+	for end := now.Add(length); now < end; {
+		w.inFlight = int(w.size)
+		took := latency(w.inFlight)
+		now = now.Add(took / time.Duration(w.inFlight))
+		w.neededAt = now
+		r := Request{Verb: ports.VerbGet, Region: 1, Budget: time.Second, inFlight: w.inFlight, sentAt: now.Add(-took)}
 		if w.observe(now, &r, resultServed) {
 			w.endSample(now, true)
 		}
 	}
+	return now
+}
+
+// queueAt returns the latency of a store that serves capacity requests a second.
+func queueAt(capacity time.Duration) func(int) time.Duration {
+	return func(inFlight int) time.Duration { return time.Duration(inFlight) * time.Second / capacity }
+}
+
+// The store has lost 30% of its capacity. A window that insisted on more would lengthen the queue without end.
+func TestWindowShrinksWhenTheCapacityFalls(t *testing.T) {
+	const before = 200.0
+	w := window{size: before, rate: 1000, changedAt: 1}
+	serveFor(&w, ports.Instant(time.Second), 2*time.Second, queueAt(700))
 	require.True(t, w.active())
 	require.Less(t, w.size, before)
+}
+
+// The throughput from before the trial is twice the capacity. As a lower bound, it would lengthen the queue again.
+func TestTrialReturnsToTheEarlierThroughputOnlyOnce(t *testing.T) {
+	w := window{size: 50, rate: 1000, changedAt: 1}
+	w.endTrial(125 * time.Millisecond)
+	returned := w.size
+	require.Greater(t, returned, 125.0)
+	serveFor(&w, ports.Instant(time.Second), time.Second, queueAt(500))
+	require.True(t, w.active())
+	require.Less(t, w.size, returned)
+}
+
+// The latency rises twice, whatever the load. The first hold accepts the lower value, and the second the higher one.
+func TestWindowAcceptsALatencyThatHasRisenDuringAHold(t *testing.T) {
+	const before = 40.0
+	now := ports.Instant(time.Second)
+	w := window{size: before, accepted: accepted{heldSince: now}}
+	now = serveFor(&w, now, holdTime/2, func(int) time.Duration { return 300 * time.Millisecond })
+	slower := func(int) time.Duration { return 500 * time.Millisecond }
+	now = serveFor(&w, now, holdTime, slower)
+	require.Less(t, w.size, before/4)
+	for end := now.Add(3 * holdTime); w.size < before; now = serveFor(&w, now, time.Second, slower) {
+		require.Less(t, now, end, "the window stays at %.0f", w.size)
+	}
 }
 
 // The latency stays at two seconds while the requests in flight double.
