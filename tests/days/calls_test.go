@@ -45,6 +45,9 @@ func (s *stream) once(n int) {
 	defer cancel()
 	err := s.call(ctx, s.dbs[n/regions%len(s.dbs)], n)
 	s.add(s.r.w.Now().Sub(start), err)
+	if err == nil {
+		s.r.successes = append(s.r.successes, s.r.now())
+	}
 }
 
 func (r *rig) spawn(at float64, f func()) {

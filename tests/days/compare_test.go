@@ -1,6 +1,6 @@
 // Package days checks that overload control does no harm. A day is a load on a cluster in virtual time. It runs with
 // the default and without overload control, with the same arrivals. The default must never be clearly worse, and must
-// keep its gain in a true overload.
+// keep its gain and its time of recovery in a true overload.
 //
 // "make large" runs all days. -v prints their figures, and SEED selects other arrivals.
 package days
@@ -24,6 +24,8 @@ func number(name string) uint64 {
 	return n
 }
 
+const fast, twoPhases = "fast", "two phases"
+
 // inBothModes compares a day with the default and without overload control, with two-phase and with fast commits.
 func inBothModes(t *testing.T, name string, live func(*testing.T, ...app.ClientOption) []tally) {
 	compare := func(mode string, opts ...app.ClientOption) {
@@ -34,12 +36,13 @@ func inBothModes(t *testing.T, name string, live func(*testing.T, ...app.ClientO
 				if why := worse(on[i], off[i]); why != "" {
 					t.Errorf("%s: %s", on[i].Name, why)
 				}
+				checkRecovery(t, on[i], mode)
 			}
 		})
 	}
-	compare("fast", app.FastCommits())
+	compare(fast, app.FastCommits())
 	if !testing.Short() {
-		compare("two phases")
+		compare(twoPhases)
 	}
 }
 
@@ -67,7 +70,10 @@ type tally struct {
 	// SpareTime is how much the p99 may exceed its usual limit, while a slow store has a trial.
 	SpareTime time.Duration
 	P50, P99  time.Duration
-	times     []time.Duration
+	// Overload is set on a day with a true overload, and Recovery is the time that the client took to recover from it.
+	Overload *overload
+	Recovery time.Duration
+	times    []time.Duration
 }
 
 func (t tally) String() string {

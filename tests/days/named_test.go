@@ -290,16 +290,18 @@ var days = []day{
 		r.calls("long", get, 2*sec).rate(60, 0, 12).SpareTime = 250 * ms
 	}},
 
-	// In a true overload, a share of the capacity must reach the callers.
+	// In a true overload, a share of the capacity must reach the callers, and the client must recover in time.
 	{"overload of gets", 1, func(r *rig) {
 		r.reads.each = 16 * ms
 		r.calls("", get, sec).rate(100, 0, 1).rate(500, 1, 8) // until the store has served the abandoned gets
-		r.calls("gets", get, sec).rate(500, 8, 28).Need = 20 * 250 * 3 / 4
+		r.calls("gets", get, sec).rate(500, 8, 28).
+			recovers(overload{from: 1, capacity: 250, fast: 8350 * ms, twoPhases: 8350 * ms}).Need = 20 * 250 * 3 / 4
 	}},
 	{"overload of transactions", 1, func(r *rig) {
 		r.writes.each = 10 * ms
 		r.calls("", writeTwo, sec).rate(50, 0, 1).rate(200, 1, 15)
-		r.calls("writes", writeTwo, sec).rate(200, 15, 35).Need = 20 * 100 * 2 / 3
+		r.calls("writes", writeTwo, sec).rate(200, 15, 35).
+			recovers(overload{from: 1, capacity: 100, fast: 10100 * ms, twoPhases: 7230 * ms}).Need = 20 * 100 * 2 / 3
 	}},
 	{"overload by ten clients", 1, func(r *rig) {
 		r.reads.each = 16 * ms
@@ -307,23 +309,27 @@ var days = []day{
 		for range 10 {
 			dbs = append(dbs, r.another())
 		}
-		r.calls("gets", get, sec, dbs...).rate(100, 0, 1).rate(500, 1, 21).Need = 20 * 250 * 2 / 3
+		r.calls("gets", get, sec, dbs...).rate(100, 0, 1).rate(500, 1, 21).
+			recovers(overload{from: 1, capacity: 250, fast: 8610 * ms, twoPhases: 8610 * ms}).Need = 20 * 250 * 2 / 3
 	}},
 	{"overload after the capacity has fallen to a fiftieth", 1, func(r *rig) {
 		r.slowdown = func(*sim.Exchange) float64 { return 1 + 49*r.ramp(2, 2.001) }
 		r.calls("", get, sec).rate(1000, 0, 3).rate(300, 3, 70) // the abandoned gets take about a minute
-		r.calls("gets", get, sec).rate(300, 70, 90).Need = 20 * 40 * 2 / 3
+		r.calls("gets", get, sec).rate(300, 70, 90).
+			recovers(overload{from: 2, capacity: 40, fast: 67970 * ms, twoPhases: 67970 * ms}).Need = 20 * 40 * 2 / 3
 	}},
 	{"overload of a slow disk", 1, func(r *rig) {
 		r.reads.each = 16 * ms
 		r.latency = func(*sim.Exchange) time.Duration { return r.about(250*ms, r.now() > 1) }
-		r.calls("gets", get, sec).rate(100, 0, 2).rate(500, 2, 22).Need = 20 * 250 * 2 / 3
+		r.calls("gets", get, sec).rate(100, 0, 2).rate(500, 2, 22).
+			recovers(overload{from: 2, capacity: 250, fast: 8460 * ms, twoPhases: 8460 * ms}).Need = 20 * 250 * 2 / 3
 	}},
 	{"overload that begins with a stall", 1, func(r *rig) {
 		r.reads.each = 16 * ms
 		r.slowdown = func(*sim.Exchange) float64 { return 1 + 200*(r.ramp(1, 1.001)-r.ramp(1.2, 1.201)) }
 		r.calls("", get, sec).rate(100, 0, 1).rate(500, 1, 15)
-		r.calls("gets", get, sec).rate(500, 15, 35).Need = 20 * 250 * 2 / 3
+		r.calls("gets", get, sec).rate(500, 15, 35).
+			recovers(overload{from: 1, capacity: 250, fast: 18230 * ms, twoPhases: 18230 * ms}).Need = 20 * 250 * 2 / 3
 	}},
 	{"overload of a short queue", 1, func(r *rig) {
 		r.reads.limit = 32

@@ -35,6 +35,8 @@ type rig struct {
 	process *sim.Client
 	streams []*stream
 	running int
+	// successes has the times at which calls have succeeded, in order. It includes those that are not compared.
+	successes []float64
 
 	// reads and writes describe the pools of each store.
 	reads, writes pool
@@ -81,6 +83,7 @@ func live(t *testing.T, d day, opts ...app.ClientOption) (list []tally) {
 		t.Fatal("calls still run after ten minutes")
 	}
 	for _, s := range r.streams {
+		s.Recovery = s.Overload.recovery(r.successes)
 		list = append(list, s.result())
 	}
 	return list
