@@ -53,7 +53,7 @@ func (c *Cache) onFact(env *sm.Env, f *ports.Fact, out *sm.Effects) {
 	case isRelease && r.final:
 		c.claims.finish(r.startTS, out)
 	case isRelease:
-		c.claims.release(r.startTS)
+		c.claims.release(r.startTS, r.priority)
 	case f.Kind == ports.FactTxn:
 		c.add(f.StartTS, f.CommitTS, env.Knobs.TxnStatusEntries)
 		c.claims.finish(f.StartTS, out)

@@ -17,19 +17,22 @@ import (
 //	  ▲              │                              │
 //	  └──────────────┴──the recovery has ended──────┘
 //
-// A claim only saves requests. Any number of checks may run at once, as they do in different clients.
+// A claim only saves requests. Any number of checks may run at once, as they do in different clients. Each priority has
+// its own claim, because the requests of a lower priority may be far back in a store's queue.
 
 // claimRequest is the value of a lookup that claims a transaction. The cache responds when the sender has the claim or
 // the recovery has ended, unless the lookup's deadline has passed by then.
 type claimRequest struct {
-	startTS ports.Timestamp
+	startTS  ports.Timestamp
+	priority ports.Priority
 	// callerDeadline is the time at which the check would have to stop.
 	callerDeadline ports.Instant
 }
 
 // claimRelease is the value of the fact that a check which had the claim has ended.
 type claimRelease struct {
-	startTS ports.Timestamp
+	startTS  ports.Timestamp
+	priority ports.Priority
 	// final means that no check needs to take over, and ends the wait of all.
 	final bool
 }
@@ -41,9 +44,10 @@ const (
 	maxClaimTTL = 4 * time.Second
 )
 
-// claim is the state of one transaction's recovery.
+// claim is the state of one transaction's recovery by the checks of one priority.
 type claim struct {
-	startTS ports.Timestamp
+	startTS  ports.Timestamp
+	priority ports.Priority
 	// The latest claim has lasted ttl at expiry, unless it is released.
 	ttl      time.Duration
 	expiry   ports.Instant
@@ -58,19 +62,21 @@ type claimWaiter struct {
 	deadline, callerDeadline ports.Instant
 }
 
-// claimList holds the claims in the order of their start_ts.
+// claimList holds the claims in the order of their start_ts and priority.
 type claimList []claim
 
-func (l claimList) find(startTS ports.Timestamp) (int, bool) {
-	return slices.BinarySearchFunc(l, startTS, func(c claim, s ports.Timestamp) int { return cmp.Compare(c.startTS, s) })
+func (l claimList) find(startTS ports.Timestamp, priority ports.Priority) (int, bool) {
+	return slices.BinarySearchFunc(l, startTS, func(c claim, s ports.Timestamp) int {
+		return cmp.Or(cmp.Compare(c.startTS, s), cmp.Compare(c.priority, priority))
+	})
 }
 
 // request grants the claim of a transaction whose outcome is not cached, or lets the lookup wait. A free claim is kept
 // for the check that has the most time, or callers with short deadlines could pass it on among themselves for ever.
 func (l *claimList) request(now ports.Instant, r *claimRequest, ask *ports.Ask, out *sm.Effects) {
-	i, found := l.find(r.startTS)
+	i, found := l.find(r.startTS, r.priority)
 	if !found {
-		*l = slices.Insert(*l, i, claim{startTS: r.startTS, ttl: claimTTL, released: true})
+		*l = slices.Insert(*l, i, claim{startTS: r.startTS, priority: r.priority, ttl: claimTTL, released: true})
 	}
 	c := &(*l)[i]
 	for len(c.waiters) > 0 && c.waiters[0].deadline <= now {
@@ -89,15 +95,16 @@ func (l *claimList) request(now ports.Instant, r *claimRequest, ask *ports.Ask, 
 }
 
 // release frees a transaction's claim for the next request.
-func (l claimList) release(startTS ports.Timestamp) {
-	if i, found := l.find(startTS); found {
+func (l claimList) release(startTS ports.Timestamp, priority ports.Priority) {
+	if i, found := l.find(startTS, priority); found {
 		l[i].released = true
 	}
 }
 
-// finish removes the claim of a transaction whose recovery has ended, and notifies its waiters.
+// finish removes the claims of a transaction whose recovery has ended, and notifies their waiters.
 func (l *claimList) finish(startTS ports.Timestamp, out *sm.Effects) {
-	if i, found := l.find(startTS); found {
+	i, _ := l.find(startTS, 0)
+	for i < len(*l) && (*l)[i].startTS == startTS {
 		for _, w := range (*l)[i].waiters {
 			out.Tell(w.Waiter, ports.Cause{})
 		}
@@ -122,6 +129,7 @@ func (l claimList) fingerprint(h *sm.Hash) {
 	h.Int(len(l))
 	for _, c := range l {
 		h.TS(c.startTS)
+		h.Uint(uint64(c.priority))
 		h.Uint(uint64(c.ttl))
 		h.Instant(c.expiry)
 		h.Bool(c.released)

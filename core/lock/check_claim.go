@@ -27,7 +27,7 @@ func (c *statusCheck) requestClaim(env *sm.Env, now ports.Instant, out *sm.Effec
 	c.state, c.claim.gen = checkClaiming, tok.Gen
 	out.Ask(tok, &ports.Ask{
 		Kind: ports.AskValue, Waiter: ports.Waiter{Tok: tok}, Deadline: until,
-		Value: &claimRequest{c.query.startTS, c.query.deadline},
+		Value: &claimRequest{c.query.startTS, c.query.attributes.Priority, c.query.deadline},
 	})
 	pause := backoff.TxnLock.String()
 	if c.claim.waited == 0 {
@@ -72,7 +72,9 @@ func (c *statusCheck) releaseClaim(out *sm.Effects) {
 	}
 	c.claim.held = false
 	stopped := !c.Done() || c.failure.Code == sm.FailCancelled || c.failure.Code == sm.FailDeadline
-	out.Learn(&ports.Fact{Kind: ports.FactValue, Value: &claimRelease{c.query.startTS, !stopped}})
+	out.Learn(&ports.Fact{
+		Kind: ports.FactValue, Value: &claimRelease{c.query.startTS, c.query.attributes.Priority, !stopped},
+	})
 }
 
 func (c *checkClaim) fingerprint(h *sm.Hash) {

@@ -145,6 +145,44 @@ func TestClaimOfAStuckCheckExpires(t *testing.T) {
 	r.await(first)
 }
 
+// One store's queue delays the requests of the lower priority by 8 s. The reads of the higher priority recover the
+// commit themselves, and only once.
+func TestReadWaitsForNoRecoveryOfLowerPriority(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		delayed       ports.Priority
+		lower, higher []app.SnapshotOption
+	}{
+		"high":   {delayed: ports.PriorityNormal, higher: []app.SnapshotOption{app.HighPriority()}},
+		"normal": {delayed: ports.PriorityLow, lower: []app.SnapshotOption{app.LowPriority()}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRecovery(t, sim.Config{}, true, 3, 1)
+			checks := 0
+			intercept(r.w, "caller", ports.VerbCheckSecondaryLocks, func(x *sim.Exchange) {
+				if x.Header.Priority == c.delayed {
+					x.Delay(8 * time.Second)
+				} else {
+					checks++
+				}
+			})
+			read := func(opts []app.SnapshotOption) func(context.Context) error {
+				return func(ctx context.Context) error {
+					return r.caller.View(ctx, func(ctx context.Context, s *app.Snapshot) error {
+						return errorOf(s.Get(ctx, r.keys[0]))
+					}, opts...)
+				}
+			}
+			for range 8 {
+				r.launch(time.Minute, read(c.lower))
+			}
+			r.idle(200 * time.Millisecond)
+			r.together(200*time.Millisecond, func([]byte) func(context.Context) error { return read(c.higher) })
+			require.Equal(t, 2, checks)
+		})
+	}
+}
+
 // All checks so far have lost a request, so the latest claim lasts for 4 s.
 func TestLockWithoutWaitOutlastsNoLongClaim(t *testing.T) {
 	t.Parallel()
