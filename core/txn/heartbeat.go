@@ -79,10 +79,17 @@ func (b *heartbeat) reset() {
 
 // begin schedules the first heartbeat of a lock that was written at the given instant.
 func (b *heartbeat) begin(env *sm.Env, now ports.Instant, t *commonParams, written ports.Instant, out *sm.Effects) {
+	b.resume(env, now, t, t.lockTTL(env), written, out)
+}
+
+// resume is like begin for a lock that an earlier operation has written with the given TTL. The timer follows that TTL,
+// and the first heartbeat requests the TTL of t.
+func (b *heartbeat) resume(
+	env *sm.Env, now ports.Instant, t *commonParams, ttl time.Duration, written ports.Instant, out *sm.Effects,
+) {
 	b.common = *t
 	b.lockMissing, b.slow = false, false
-	b.ttl = t.lockTTL(env)
-	b.nextTTL = b.ttl
+	b.ttl, b.nextTTL = ttl, t.lockTTL(env)
 	b.schedule(env, max(now, written.Add(b.ttl/2)), out)
 }
 
@@ -142,10 +149,7 @@ func (b *heartbeat) onCallState(env *sm.Env, now ports.Instant, out *sm.Effects)
 	case route.Idle, route.Waiting:
 	case route.Ready:
 		b.sentAt = now
-		if b.common.deadline != ports.Never {
-			// The locks of an abandoned commit must not outlive its deadline by more than LockTTL.
-			b.nextTTL = min(b.nextTTL, max(b.common.deadline.Sub(now), 0)+env.Knobs.LockTTL)
-		}
+		b.nextTTL = b.common.capTTL(env, now, b.nextTTL)
 		b.request = ports.TxnHeartBeatRequest{
 			Primary: b.common.primary, StartTS: b.common.startTS,
 			AdviseLockTTL: b.common.wireTTL(env, now, b.nextTTL),
