@@ -18,8 +18,8 @@ type registration struct {
 	// silent counts the ticks since the registration's last event. The companion's events do not reset it.
 	silent uint16
 	// blocked is set if a lock seems to hold back the resolved timestamp: the last one equalled the span's, or was at
-	// least stallTicks old.
-	blocked bool
+	// least stallTicks old. overdue is set if both were the case.
+	blocked, overdue bool
 	// nearRaw is set if the region can hold keys that begin with 'r', which TiKV's change feed mistakes for raw keys.
 	nearRaw bool
 	// prewrites holds the span's pending prewrites whose start_ts is below the ceiling. dropped is set if some were
@@ -229,7 +229,10 @@ func (w *Watch) onResolved(env *sm.Env, now ports.Instant, s *span, e *ports.Fee
 	if source == s.companion && !s.prewrites.empty() {
 		resolved = min(resolved, s.prewrites.first().StartTS)
 	}
-	s.blocked = resolved == s.resolved || w.age(env, now, resolved) >= stallTicks*Tick
+	repeated := resolved == s.resolved
+	old := w.age(env, now, resolved) >= stallTicks*Tick
+	s.blocked = repeated || old
+	s.overdue = repeated && old
 	s.failures = 0
 	w.spans.raise(s, resolved)
 }

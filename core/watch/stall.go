@@ -35,9 +35,9 @@ const (
 )
 
 const (
-	// stallTicks is how long a span's resolved timestamp may stay unchanged before a search. It exceeds the default TTL of
-	// a lock, and the usual lag of resolved timestamps with API v2. It is also the interval at which a live blocking
-	// transaction is checked.
+	// stallTicks is how long a span's resolved timestamp may stay unchanged before a search, and the age at which a
+	// repeated one is overdue. It exceeds the default TTL of a lock, and the usual lag of resolved timestamps with API v2.
+	// It is also the interval at which a live blocking transaction is checked.
 	stallTicks = 4
 	// searchBackoff is the number of ticks between searches, unless the same live transaction keeps blocking the watch. It
 	// exceeds the stores' default interval of resolved timestamps.
@@ -52,9 +52,10 @@ const (
 )
 
 // isStalled reports whether a span needs a search for locks. A span that only waits for its store's next resolved
-// timestamp needs none, however long the store's interval is.
+// timestamp needs none, however long the store's interval is. An overdue span needs one even if it has just advanced:
+// otherwise each of several old locks would delay the watch by stallTicks more.
 func (w *Watch) isStalled(s *span) bool {
-	if s.idle < stallTicks || s.resolved >= w.buffer.ceiling {
+	if s.idle < stallTicks && !s.overdue || s.resolved >= w.buffer.ceiling {
 		return false
 	}
 	return s.interrupted || s.blocked || s.state == spanLive && s.idle > w.silenceLimit(s)
@@ -210,7 +211,8 @@ func (w *Watch) rescan(i int, lockFree ports.Timestamp, out *sm.Effects) {
 	s := &w.spans.all[i]
 	firstSearch := s.lockFree <= s.resolved
 	s.lockFree = max(s.lockFree, lockFree)
-	if s.state == spanLive && !s.blocked && firstSearch {
+	mayAdvance := !s.blocked || s.idle < stallTicks
+	if s.state == spanLive && mayAdvance && firstSearch {
 		return // the store has until the next search to send a resolved timestamp
 	}
 	s.idle = 0

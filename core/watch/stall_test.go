@@ -45,6 +45,7 @@ func lockOf(kind ports.LockKind, key string, startTS ports.Timestamp) ports.Lock
 // sends a round of resolved timestamps.
 func stalled(t *testing.T, spec Spec, store *lockStore) (r *rig, repeat func()) {
 	r = live(t, spec, "f", "k")
+	r.clock.TS = 20 // so that 20 is not yet overdue
 	if store != nil {
 		r.reply = store.reply
 	}
@@ -139,6 +140,25 @@ func TestStaleLockEndsWithAScanAndStallsNoMore(t *testing.T) {
 	require.Equal(t, "deregister 1; deregister 1; register 1 [a,f) from 100", r.effects())
 }
 
+// The store's resolved timestamp moves from one old lock to the next.
+func TestOldLockIsSearchedForAlthoughItsSpanHasJustAdvanced(t *testing.T) {
+	store := &lockStore{}
+	r := live(t, Spec{})
+	r.reply = store.reply
+	r.resolve(1, 20)
+	r.ticks(1, func() { r.resolve(1, 30) })
+	require.Empty(t, store.scanned, "a feed that is only late repeats no timestamp")
+	r.ticks(1, func() { r.resolve(1, 30) })
+	require.Equal(t, []string{"[a,q)"}, store.scanned)
+	require.Empty(t, r.effects(), "the lock may have been removed since the store's last timestamp")
+
+	r.ticks(searchBackoff, func() {
+		r.resolve(1, r.spans.all[0].resolved+1)
+		r.resolve(1, r.spans.all[0].resolved)
+	})
+	require.Equal(t, "deregister 1; register 1 [a,q) from 32; companion 1", r.effects())
+}
+
 func TestScanThatBeganBeforeASearchResolvesNothing(t *testing.T) {
 	r, repeat := stalled(t, Spec{}, nil)
 	r.manual = true
@@ -216,6 +236,7 @@ func TestManyStalledRegionsAreSearchedConcurrently(t *testing.T) {
 	const regions = searches * searchRanges * rangeSpans
 	store := &lockStore{locks: []ports.Lock{lockOf(ports.KindPut, "b", 60), lockOf(ports.KindPut, "k000050", 50)}}
 	r := live(t, Spec{}, manyBounds(regions)...)
+	r.clock.TS = 20 // so that 20 is not yet overdue
 	r.reply = store.reply
 	r.ticks(stallTicks, func() {
 		for i := range ports.RegionID(regions) {

@@ -148,7 +148,7 @@ func (s *span) fingerprint(h *sm.Hash) {
 		h.Uint(uint64(id.Region))
 	}
 	h.Uint(uint64(s.store))
-	for _, flag := range [...]bool{s.interrupted, s.staleLock, s.probed, s.blocked, s.nearRaw, s.dropped} {
+	for _, flag := range [...]bool{s.interrupted, s.staleLock, s.probed, s.blocked, s.overdue, s.nearRaw, s.dropped} {
 		h.Bool(flag)
 	}
 	s.prewrites.fingerprint(h)
