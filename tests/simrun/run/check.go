@@ -81,12 +81,9 @@ func (r *simulation) finishedTxns() map[ports.Timestamp]bool {
 		gone[t.Name()] = true
 	}
 	once := counts[sim.FaultDuplicate]+counts[sim.FaultLateDuplicate] == 0
-	// If a repeated commit finds no lock, the client needs PD to tell a rollback from a commit record that GC has removed.
-	// It asks even if no GC runs. After PD faults, such a transaction may therefore stay unknown and keep its locks.
-	pdFailed := counts[sim.FaultSilentPD]+counts[sim.FaultRestartPD] > 0
+	retries := &r.observer.retries
 	for _, t := range r.workload.Txns() {
-		unverifiable := pdFailed && r.observer.retries.foundNoLock[t.Start]
-		if t.Outcome == check.Unknown && (unverifiable || r.observer.retries.outlastedGrace(t.Start)) {
+		if t.Outcome == check.Unknown && (retries.unverifiable[t.Start] || retries.outlastedGrace(t.Start)) {
 			continue
 		}
 		if !gone[t.Task] && (once || t.Outcome == check.Committed && !r.observer.forcedTxns[t.Start]) {

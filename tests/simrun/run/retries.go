@@ -14,8 +14,11 @@ type retries struct {
 	mostPolls int
 	// primaries has the times of the first and the last request that commits each transaction's primary.
 	primaries map[ports.Timestamp][2]ports.Instant
-	// foundNoLock holds the transactions whose repeated commit has found no lock on the primary.
-	foundNoLock map[ports.Timestamp]bool
+	// foundNoLock maps a transaction to the time at which its repeated commit has found no lock on the primary. The commit
+	// then queries the GC safe point, even if no GC runs, to tell a rollback from a commit record that GC has removed.
+	foundNoLock map[ports.Timestamp]ports.Instant
+	// unverifiable holds the transactions during whose query PD was down. They may stay unknown and keep their locks.
+	unverifiable map[ports.Timestamp]bool
 }
 
 const (
@@ -23,11 +26,15 @@ const (
 	maxPolls = 16
 	// graceTime is how long a commit keeps trying after its caller's deadline, less one backoff.
 	graceTime = 4400 * time.Millisecond
+	// safePointQueryTime is how long a query of the safe point can take while PD serves: up to four round trips of 1.6 ms,
+	// since the query may wait for one that is in flight, and each may also read PD's etcd.
+	safePointQueryTime = 4 * 1600 * time.Microsecond
 )
 
 func newRetries() retries {
 	return retries{
-		polls: map[lockID]int{}, primaries: map[ports.Timestamp][2]ports.Instant{}, foundNoLock: map[ports.Timestamp]bool{},
+		polls: map[lockID]int{}, primaries: map[ports.Timestamp][2]ports.Instant{},
+		foundNoLock: map[ports.Timestamp]ports.Instant{}, unverifiable: map[ports.Timestamp]bool{},
 	}
 }
 
@@ -51,11 +58,20 @@ func (r *retries) onCommitSubmitted(q *ports.CommitRequest, at ports.Instant) {
 	r.primaries[q.StartTS] = span
 }
 
-func (r *retries) onCommitFailed(q *ports.CommitRequest, err *ports.KeyError) {
+func (r *retries) onCommitFailed(q *ports.CommitRequest, err *ports.KeyError, at ports.Instant) {
 	span := r.primaries[q.StartTS]
 	key, missing := err.MissingLock() // may have a keyspace's prefix
 	if missing && bytes.HasSuffix(key, q.Primary) && span[1] > span[0] {
-		r.foundNoLock[q.StartTS] = true
+		r.foundNoLock[q.StartTS] = at
+	}
+}
+
+// onPDDown records that PD does not serve now, for the commits whose query of the safe point is in flight.
+func (r *retries) onPDDown(now ports.Instant) {
+	for start, asked := range r.foundNoLock {
+		if now.Sub(asked) <= safePointQueryTime {
+			r.unverifiable[start] = true
+		}
 	}
 }
 

@@ -367,7 +367,11 @@ func (r *simulation) runUntil(end ports.Instant, holds func() bool) bool {
 		if r.world.Next() >= end {
 			return false
 		}
-		if r.world.Step(); r.observer.committer != nil {
+		r.world.Step()
+		if r.world.PDStatus() != ports.CauseNone {
+			r.observer.retries.onPDDown(r.world.Now())
+		}
+		if r.observer.committer != nil {
 			r.cancelAtCommitPoint()
 		}
 	}
