@@ -29,7 +29,8 @@
 // the keys that follow it in its region. From here on one value, the [knownOutcome] (commit_outcome.go), summarizes the
 // results of all attempts: impossible, maybe, committed or aborted. While it is maybe, the client never rolls back. It
 // repeats the request with the same commit_ts until a response proves the outcome or the deadline passes. It uses a new
-// commit_ts only after TiKV has reported that the old one can never succeed.
+// commit_ts only after TiKV has reported that the old one can never succeed. If readers cause that again and again, the
+// commit aborts at such a report (commit_starvation.go).
 //
 // The caller gets its result as soon as the outcome is known, or cannot become known:
 //

@@ -1,0 +1,49 @@
+package txn
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/core/sm/smtest"
+)
+
+// A lock without a min_commit_ts accepts any commit_ts, so the machine must wait for PD to pass the floor.
+func TestCommitWithoutPushesStaysAboveItsReads(t *testing.T) {
+	p := params(view(t, "put a 1"))
+	p.NoPush, p.Locks.ReadTS = true, ms(1010)
+	r := newCommitRunner(p)
+	for _, line := range []string{"start", "prewritten #1", "present #3 T1010"} {
+		r.Play(line)
+	}
+	require.Equal(t, commitLagging, r.c.state)
+}
+
+func TestOnlyAWaitingCallerRestartsAStarvedCommit(t *testing.T) {
+	for name, c := range map[string]struct {
+		restartable, cancels, starved bool
+		state                         commitState
+	}{
+		"restartable": {true, false, true, commitRollingBack},
+		"plain":       {false, false, false, commitFetching},
+		"cancelled":   {true, true, false, commitFetching},
+	} {
+		p := params(view(t, "put a 1"))
+		p.Restartable = c.restartable
+		r := newCommitRunner(p)
+		r.Play("start")
+		r.Play("prewritten #1")
+		for i := range starvingPushes {
+			r.Play(fmt.Sprintf("present #%d T%d", 3+2*i, 1010+20*i))
+			require.Equal(t, commitDeciding, r.c.state, name)
+			if c.cancels {
+				r.Play("cancel")
+			}
+			r.Play(fmt.Sprintf("committed #%d expired a T%d", 4+2*i, 1020+20*i))
+		}
+		require.Equal(t, c.state, r.c.state, name)
+		require.Equal(t, c.starved, r.c.Outcome().Starved, name)
+		smtest.Contract(t, r.c)
+	}
+}
