@@ -86,7 +86,7 @@ func (w *workload) drawCaller(t *rapid.T) action {
 	}
 	a := act("begin", nil, pick(t, "", "", "causal", "causal", "two-phase"))
 	if oneIn(t, 8) {
-		a.flags = append(a.flags, pick(t, "fail-on-lock", "defer-uniqueness", "hold-gc"))
+		a.flags = append(a.flags, pick(t, "fail-on-lock", "defer-uniqueness", "hold-gc", "block-readers"))
 	}
 	a.who = pick(t, "o", "p", "p", "p", "p")
 	p := program{key: pick(t, "a", "a", "b", "b", "c"), busy: "d", pessimistic: a.pessimistic()}

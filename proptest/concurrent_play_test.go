@@ -265,7 +265,7 @@ func (r *run) runTxn(task *sim.Task, a *action) {
 	opts := optionsFromFlags(&a.step, map[string]app.TxnOption{
 		"causal": app.CausalConsistency(), "two-phase": app.TwoPhaseOnly(), "fail-on-lock": app.FailOnLock(),
 		"defer-uniqueness": app.DeferUniqueness(), "hold-gc": app.HoldGC(), "pipelined": app.Pipelined(),
-		"serializable": app.Serializable(),
+		"serializable": app.Serializable(), "block-readers": app.BlockReaders(),
 	})
 	if a.pessimistic() {
 		opts = append(opts, app.Pessimistic())

@@ -192,7 +192,7 @@ func chooser(t *rapid.T) ranges.Choose {
 
 // drawTxn draws options of a transaction.
 func (s *step) drawTxn(t *rapid.T) {
-	s.drawFlag(t, "causal", "two-phase")
+	s.drawFlag(t, "causal", "two-phase", "block-readers")
 	s.drawFlag(t, "", "allow-commit", "refuse-commit")
 	s.drawFlag(t, "start-at")
 	if s.drawFlag(t, "commit-after"); s.has("commit-after") {

@@ -358,6 +358,9 @@ func (p *player) begin(ctx context.Context, s *step, r *result) (*openTxn, error
 	if s.has("two-phase") {
 		opts = append(opts, app.TwoPhaseOnly())
 	}
+	if s.has("block-readers") {
+		opts = append(opts, app.BlockReaders())
+	}
 	if s.has("allow-commit") || s.has("refuse-commit") {
 		opts = append(opts, app.CheckCommitTS(func(ports.Timestamp) bool { return s.has("allow-commit") }))
 	}

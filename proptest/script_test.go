@@ -70,7 +70,7 @@ var flagNames = []string{
 	"reverse", "keys-only", "iterator", "prefix", "lock-family", "causal", "two-phase", "no-wait", "values", "existence",
 	"delete-each", "copy-each", "split-each", "merge-each", "transfer-each", "committed", "checked", "cached", "dated",
 	"start-at", "commit-after", "allow-commit", "refuse-commit", "if-exists", "unchanged", "fresh", "own", "unset",
-	"leased", "renewed", "limited",
+	"leased", "renewed", "limited", "block-readers",
 }
 
 func (s *step) has(flag string) bool {

@@ -141,6 +141,7 @@ var options = []option{
 	plain("DeferUniqueness", app.DeferUniqueness()),
 	plain("Serializable", app.Serializable()),
 	plain("TwoPhaseOnly", app.TwoPhaseOnly()),
+	plain("BlockReaders", app.BlockReaders()),
 	plain("CausalConsistency", app.CausalConsistency()),
 	plain("CommitWithin", app.CommitWithin(commitLimit)),
 	plain("FailOnLock", app.FailOnLock()),

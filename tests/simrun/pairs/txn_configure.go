@@ -14,7 +14,7 @@ var (
 	alwaysLate     = []string{"TwoPhaseOnly", "CausalConsistency", "CommitWithin", "SplitLargeWrites", "ReportCommit"}
 	optimisticLate = []string{
 		"HighPriority", "LowPriority", "ResourceGroup", "Unlimited", "ResourceTag", "RequestSource", "TxnSource",
-		"AllowDiskFull",
+		"AllowDiskFull", "BlockReaders",
 	}
 )
 
