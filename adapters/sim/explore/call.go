@@ -275,7 +275,10 @@ func (t *transition) finishRead(pairs []ports.KV, f *sm.Failure) {
 func (t *transition) commit(p txn.Params) {
 	c := t.c
 	p.StartTS, p.Deadline, p.Fast, p.Causal = c.start, deadline, c.program.Fast, c.program.Causal
-	p.Bounded = c.program.Bounds > 0
+	p.Bounded, p.NoPush = c.program.Bounds > 0, c.program.BlockReaders
+	if c.program.restartable {
+		p.Restartable, p.Began = true, currentTime
+	}
 	if c.program.CommitWithin {
 		p.Within = commitWithin
 	}

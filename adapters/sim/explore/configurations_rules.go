@@ -251,7 +251,8 @@ func ruleConfigs(f suite) []Config {
 	var list []Config
 	all := slices.Concat(readScenarios(), failureScenarios(), sharedScenarios(), rerunScenarios(),
 		blindWriteScenarios(), pipelinedScenarios(), advanceScenarios(), unchangedScenarios(), boundScenarios(),
-		timeLimitScenarios(), probeScenarios(), secondariesScenarios(), claimScenarios())
+		timeLimitScenarios(), probeScenarios(), secondariesScenarios(), claimScenarios(), starvationScenarios(),
+		blockingScenarios())
 	for _, c := range all {
 		if f == short {
 			list = append(list, c.config(0))

@@ -63,7 +63,7 @@
 //   - Without faults, operators and expired locks, a transaction loses no lock unless it has given up a primary. A
 //     write conflict then needs a read, and another transaction that was not committed before it. The exceptions
 //     are a wrong unchanged entry that LockIfExists or a serializable commit finds, a primary that PinPrimary has kept
-//     from a failed statement, and a serializable commit that gives way to the lock of another.
+//     from a failed statement, and a serializable commit that gives way to a lock that it cannot push.
 //
 // The results of a serializable program must match the data at its commit_ts. With [Config].SerialOrder, there must
 // also be an order in which the transactions, run one after the other, would get the same results and leave the same

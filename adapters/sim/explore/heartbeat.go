@@ -17,7 +17,7 @@ func (t *transition) startHeartbeat(a *pessimistic.Action) {
 		return
 	}
 	p := &txn.KeepAliveParams{
-		StartTS: t.c.start, Locked: currentTime, Primary: a.Keys[0], ForUpdateTS: a.TS, NoPush: t.c.program.Serializable,
+		StartTS: t.c.start, Locked: currentTime, Primary: a.Keys[0], ForUpdateTS: a.TS, NoPush: t.c.program.forbidsPushes(),
 	}
 	fingerprint := digestText(identity(p))
 	t.x.heartbeatParams[fingerprint] = p

@@ -127,6 +127,10 @@ type Program struct {
 	// Serializable makes the commit validate the reads, which must then match the data at its commit_ts. Such a program
 	// has no Flush, Advance, GuardAt or ShareAt.
 	Serializable bool
+	// BlockReaders writes pessimistic and two-phase locks that readers cannot push.
+	BlockReaders bool
+	// restartable lets the commit abort once readers have starved it, as a commit of Update does.
+	restartable bool
 	// conflictKey is the key on which an earlier run of a serializable program has failed, or "".
 	conflictKey string
 }
@@ -158,6 +162,9 @@ func (p *Program) expand() Program {
 
 // sortedSet returns a sorted copy of keys without duplicates.
 func sortedSet(keys []string) []string { return slices.Compact(slices.Sorted(slices.Values(keys))) }
+
+// forbidsPushes reports whether the program's pessimistic locks have no min_commit_ts.
+func (p *Program) forbidsPushes() bool { return p.Serializable || p.BlockReaders }
 
 // aborts reports whether the program is an operator's.
 func (p *Program) aborts() bool { return len(p.Ops) > 0 && p.Ops[0].Kind == Abort }

@@ -71,6 +71,7 @@ func (t *transition) drive(a pessimistic.Action) {
 				c.primaries = min(c.primaries+1, 2)
 			}
 			a.Acquire.Probe = t.x.config.probes
+			a.Acquire.NoPush = a.Acquire.NoPush || c.program.BlockReaders
 			m := &txn.Acquire{}
 			m.Init(a.Acquire)
 			t.start(m)
