@@ -39,6 +39,9 @@ type TxnResolverParams struct {
 	// CommitBegan is the start of the transaction's commit if that is still running, and otherwise 0. The machine then
 	// begins in the waiting state, until the shortest TTL has passed. Earlier checks would only add load to a slow store.
 	CommitBegan ports.Instant
+	// CommitDeadline, if not 0, caps the TTL of the locks: they count as expired [sm.Knobs].LockTTL after it. It is for a
+	// pessimistic primary with the TTL of slow stores, since a prewrite cannot shorten that TTL.
+	CommitDeadline ports.Instant
 	// Deadline is the time at which the machine stops. Other transactions resolve any remaining locks.
 	Deadline ports.Instant
 }
@@ -130,22 +133,35 @@ func (t *TxnResolver) resolve(env *sm.Env, now ports.Instant, out *sm.Effects) {
 			TxnSize: uint64(len(p.Keys)),
 		}
 	}
+	purpose := Write
+	if now >= t.cappedExpiry(env) {
+		purpose = Collect
+	}
 	env.Enter(hopResolving)
 	t.resolver.Start(env, now, Spec{
-		Purpose: Write, CallerTS: p.StartTS, Attributes: p.Attributes, Deadline: p.Deadline, Deferrable: true,
+		Purpose: purpose, CallerTS: p.StartTS, Attributes: p.Attributes, Deadline: p.Deadline, Deferrable: true,
 	}, locks, out)
 	env.Leave()
 	t.afterResolving(env, now, out)
 }
 
 func (t *TxnResolver) afterResolving(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	switch r := t.resolver.Result(); {
+	r := t.resolver.Result()
+	switch expiry := min(now.Add(r.Wait), t.cappedExpiry(env)); {
 	case !t.resolver.Resolved():
-	case r.Failure.Failed(), r.Wait == 0, now.Add(r.Wait) >= t.params.Deadline:
+	case r.Failure.Failed(), r.Wait == 0, expiry >= t.params.Deadline:
 		t.state = txnResolverFinished
 	default:
-		t.waitUntil(env, now.Add(max(r.Wait, minRecheckInterval)), out)
+		t.waitUntil(env, max(expiry, now.Add(minRecheckInterval)), out)
 	}
+}
+
+// cappedExpiry returns the instant from which the locks count as expired, whatever their TTL is.
+func (t *TxnResolver) cappedExpiry(env *sm.Env) ports.Instant {
+	if t.params.CommitDeadline == 0 || t.params.CommitDeadline == ports.Never {
+		return ports.Never
+	}
+	return t.params.CommitDeadline.Add(env.Knobs.LockTTL)
 }
 
 func (t *TxnResolver) waitUntil(env *sm.Env, at ports.Instant, out *sm.Effects) {
@@ -173,6 +189,7 @@ func (t *TxnResolver) Fingerprint(h *sm.Hash) {
 	h.Keys(t.params.Keys)
 	h.Attributes(&t.params.Attributes)
 	h.Instant(t.params.CommitBegan)
+	h.Instant(t.params.CommitDeadline)
 	h.Instant(t.params.Deadline)
 	t.safePointCheck.Fingerprint(h)
 	t.resolver.Fingerprint(h)

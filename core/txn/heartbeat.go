@@ -37,7 +37,7 @@ type heartbeatData struct {
 	due   ports.Instant
 	// ttl is the TTL that the lock or the last heartbeat has granted. nextTTL is the TTL that the next heartbeat requests.
 	ttl, nextTTL time.Duration
-	// slow is set from a heartbeat that has used up its timeout until the next response.
+	// slow is set until the next response if a heartbeat has used up its timeout, or the lock is older than a slow spell.
 	slow bool
 	// sentAt is when the last heartbeat was sent. Its TTL counts from then.
 	sentAt ports.Instant
@@ -88,8 +88,8 @@ func (b *heartbeat) resume(
 	env *sm.Env, now ports.Instant, t *commonParams, ttl time.Duration, written ports.Instant, out *sm.Effects,
 ) {
 	b.common = *t
-	b.lockMissing, b.slow = false, false
 	b.ttl, b.nextTTL = ttl, t.lockTTL(env)
+	b.lockMissing, b.slow = false, t.slowTTL > ttl // a short timeout would only make a slow store get it again
 	b.schedule(env, max(now, written.Add(b.ttl/2)), out)
 }
 

@@ -61,18 +61,21 @@ func (c *slowTTLTest) failStore(id ports.StoreID) (heal func()) {
 	})
 }
 
-// Only a prewrite that the slow store has applied, a second or more after the slow one, ends the long TTL.
+// Only a prewrite that the slow store has applied, with the slow one's priority and a second or more after it, ends the
+// long TTL.
 func TestQuickPrewriteEndsTheLongTTL(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
 		after    time.Duration
 		key      string
+		opts     []app.TxnOption
 		rejected bool
 		want     time.Duration
 	}{
 		"at the slow store": {after: time.Second, key: "s", want: 3 * time.Second},
 		"at once":           {key: "s", want: time.Minute},
 		"at another store":  {after: time.Second, key: "i", want: time.Minute},
+		"of high priority":  {after: time.Second, key: "s", opts: []app.TxnOption{app.HighPriority()}, want: time.Minute},
 		"rejected":          {after: time.Second, key: "r", rejected: true, want: time.Minute},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -80,7 +83,9 @@ func TestQuickPrewriteEndsTheLongTTL(t *testing.T) {
 			c.slowWrite()
 			c.idle(tc.after)
 			c.do(func(ctx context.Context) {
-				err := c.writer.Update(ctx, func(_ context.Context, tx *app.Txn) error { return tx.Insert(b(tc.key), b("v")) })
+				err := c.writer.Update(ctx, func(_ context.Context, tx *app.Txn) error {
+					return tx.Insert(b(tc.key), b("v"))
+				}, tc.opts...)
 				assert.Equal(t, tc.rejected, errors.Is(err, app.ErrKeyExists), err)
 			})
 			require.Equal(t, tc.want, c.nextTTL())
@@ -180,21 +185,53 @@ func TestDeadlineCapsTheTTLOfARepeatedPrewrite(t *testing.T) {
 	require.True(t, ts.Expired(locks[0].StartTS, locks[0].TTL, c.now()))
 }
 
-// A primary that a call with much time has locked keeps its long TTL, whatever the commit's deadline is. The client waits
-// for that TTL, and then removes the lock.
-func TestClientResolvesAPrimaryWithALongTTL(t *testing.T) {
+// A pool of workers starts at once, so the first primaries are locked before the client knows that writes are slow. The
+// heartbeats for them must not start a collapse, nor may the deadlines of the calls shorten the TTL of later locks.
+func TestDeadlinesCostNoGoodputBehindAWriteQueue(t *testing.T) {
 	t.Parallel()
-	c := newSlowTTLTest(t)
-	c.slowWrite()
-	heal := c.failStore(2)
-	c.do(func(ctx context.Context) {
-		tx, err := beginAndLock(ctx, c.writer, "a")
-		assert.NoError(t, errors.Join(err, putPairs(tx, "a=v", "i=v")))
-		ctx, cancel := embed.Context(c.w, time.Second)
-		defer cancel()
-		assert.Equal(t, app.Unknown, app.OutcomeOf(errorOf(tx.Commit(ctx))))
-	})
-	c.idle(8 * time.Second)
-	heal()
-	c.awaitUnlocked(time.Minute)
+	const capacity, length = 50, 40
+	for name, tc := range map[string]struct {
+		workers, locks     int
+		perLock, perUpdate time.Duration
+	}{
+		"transaction": {workers: 200, locks: 1, perLock: time.Hour, perUpdate: 15 * time.Second},
+		"lock calls":  {workers: 100, locks: 4, perLock: 5 * time.Second, perUpdate: time.Hour},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newClusterWith(t, sim.Config{Stores: 1, Writes: sim.Capacity{PerSecond: capacity}}).w
+			db, _, err := embed.Tasks(w, "pool", 1, app.FastCommits())
+			require.NoError(t, err)
+			w.DelayPD("", 5*time.Millisecond)
+			idle := func(d time.Duration) { w.Run(w.Now().Add(d), func() bool { return false }) }
+			transact := func(worker int) error {
+				ctx, cancel := embed.Context(w, tc.perUpdate)
+				defer cancel()
+				return db.Update(ctx, func(_ context.Context, tx *app.Txn) (err error) {
+					for i := 0; i < tc.locks && err == nil; i++ {
+						ctx, cancel := embed.Context(w, min(tc.perLock, tc.perUpdate))
+						err = lock(ctx, tx, fmt.Sprint(worker, "/", i))
+						cancel()
+					}
+					return errors.Join(err, putPairs(tx, fmt.Sprint(worker, "/0=v")))
+				}, app.Pessimistic())
+			}
+			commits := 0
+			for i := range tc.workers {
+				w.Go("worker", func(task *sim.Task) {
+					for {
+						if transact(i) == nil {
+							commits++
+						} else {
+							task.Sleep(100 * time.Millisecond)
+						}
+					}
+				})
+				idle(time.Second / capacity)
+			}
+			idle(length * time.Second)
+			commits = 0
+			idle(length * time.Second)
+			require.Greater(t, commits*(tc.locks+1), capacity*length*3/4)
+		})
+	}
 }
