@@ -19,7 +19,7 @@ import (
 // rolls back a transaction whose client has crashed.
 type acquireBatch struct {
 	// noWait is set if the next request must not wait for locks. A finished transaction's lock was just removed, and the
-	// store would report that transaction's lock on another key of the batch only after the wait.
+	// store would report that transaction's next lock only after the wait.
 	noWait bool
 	// probing is set if the last request would have waited for locks without [AcquireParams].Probe, and has met no
 	// expired lock.
@@ -256,13 +256,12 @@ func (a *Acquire) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.K
 // key each wait ends at another holder, and the checks would delay the holders' commits. A store reports a lock's age
 // only if the lock was written during the wait (tikv: src/server/lock_manager/waiter_manager.rs, update_waiter).
 //
-// A check cannot remove a primary lock that has not expired. A secondary lock may be left over from a commit, so its
-// check is put off only by the short wait of a transaction that holds locks. The check is also needed to end a call
-// whose lock wait is over, or Brief.
+// The lock must be a primary that has not expired, which a check could not remove. A secondary lock may be left over
+// from a finished transaction. A call also needs the check in order to fail: after its lock wait, or with Brief.
 func (a *Acquire) skipsStatusCheck(now ports.Instant, locks []ports.Lock) bool {
 	l := &locks[0]
-	justLocked := len(locks) == 1 && len(l.Shared) == 0 && l.DurationToLastUpdate > 0 && !a.anyExpired(now, locks)
-	return justLocked && (bytes.Equal(l.Key, l.Primary) || a.holdsLocks()) && now < a.params.Patience && !a.params.Brief
+	justLocked := len(locks) == 1 && l.DurationToLastUpdate > 0 && !a.anyExpired(now, locks)
+	return justLocked && bytes.Equal(l.Key, l.Primary) && now < a.params.Patience && !a.params.Brief
 }
 
 // waitAgain resends worker i's batch, and records the lock that it waits for.
@@ -338,7 +337,7 @@ func (a *Acquire) onResolving(env *sm.Env, now ports.Instant, i int, out *sm.Eff
 		delay := min(maxLockBackoff(r), max(a.params.Patience.Sub(now), time.Millisecond))
 		a.fan.Pause(env, now, i, backoff.TxnLock, delay, out)
 	} else {
-		b.noWait = expectsMore && len(w.Batch.Keys) > 1
+		b.noWait = expectsMore
 		a.fan.Again(env, now, i, out)
 	}
 	a.onWorker(env, now, i, out)

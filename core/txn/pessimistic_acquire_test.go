@@ -237,8 +237,8 @@ func TestWaitIsRepeatedWithoutStatusCheckOnlyBehindANewHolder(t *testing.T) {
 		"locked during the wait": {primary, 800, usual, false},
 		"locked before the wait": {primary, 0, usual, true},
 		"expired":                {primary + ",ttl=500", 1, usual, true},
-		"secondary, long wait":   {secondary, 1, usual, true},
-		"secondary, short wait":  {secondary, 1, holdsLocks, false},
+		"secondary":              {secondary, 1, usual, true},
+		"the waiter holds locks": {primary, 1, holdsLocks, false},
 		"shared":                 {"a{a<p@T900,pessimistic}", 1, holdsLocks, true},
 		"the lock wait is over":  {primary, 1, func(p *AcquireParams) { p.Patience = began.Add(LockWait) }, true},
 		"no lock wait":           {primary, 1, func(p *AcquireParams) { p.Patience = 0 }, true},
@@ -264,11 +264,12 @@ func TestSameHolderIsCheckedWhateverItsLocksAge(t *testing.T) {
 	require.Nil(t, lastLockRequest(r))
 }
 
-// A finished transaction can have left another lock only on another key.
-func TestSingleKeyWaitsAgainAfterItsHolderHasFinished(t *testing.T) {
-	for _, keys := range [][]string{{"a"}, {"a", "b"}} {
-		r := meetLock(t, acquireParams(keys...), "a<a@T900,pessimistic", 0)
-		r.Script(t, "present #2 T1900\nstatus #3 committed T1800")
-		require.Equal(t, len(keys) == 1, lastLockRequest(r).WaitTimeout > 0, keys)
-	}
+// HolderWait counts from the first report of a holder, although that report leads to no status check.
+func TestHolderWaitIncludesTheWaitAfterASkippedCheck(t *testing.T) {
+	p := acquireParams("a")
+	p.HolderWait = LockWait
+	r := meetLock(t, p, "a<a@T900,pessimistic", 1)
+	endWait(r, "a<a@T900,pessimistic", 0)
+	r.Script(t, "present #3 T2800\nstatus #4 alive 3000")
+	require.Contains(t, r.Status(), coretest.CodeName(sm.FailLockTimeout))
 }
