@@ -105,6 +105,13 @@ type Cleanup struct {
 	Locked bool
 	// Orphans is set if a request may be executed late, or a lock could not be released.
 	Orphans bool
+	// LateRelease is set if a request to release the keys may be executed late.
+	LateRelease bool
+}
+
+// ReleaseResult returns what a Release has left behind. The driver adds the cleanup's ID.
+func ReleaseResult(m *txn.Release) Cleanup {
+	return Cleanup{Locked: true, Orphans: m.Trouble() != nil, LateRelease: m.LateRelease()}
 }
 
 // AcquireResult returns the result of an Acquire that has reported to its caller. The driver adds the cleanup's ID.
@@ -112,7 +119,9 @@ func AcquireResult(m *txn.Acquire) Result {
 	f := m.Failure()
 	return Result{
 		Failed: f.Failed(), Conflict: f.Code == sm.FailConflict, TS: m.ForUpdateTS(), Found: m.Found(), Ended: m.Ended(),
-		Cleanup: Cleanup{Locked: m.MayHaveLocked(), Orphans: m.Unanswered() || m.Trouble() != nil},
+		Cleanup: Cleanup{
+			Locked: m.MayHaveLocked(), Orphans: m.Unanswered() || m.Trouble() != nil, LateRelease: m.LateRelease(),
+		},
 	}
 }
 

@@ -30,8 +30,8 @@ type lockSet struct {
 	releasing [][]byte `fp:"shared"`
 	// cleanups maps the ID of each background Acquire or Release to its keys.
 	cleanups map[int][][]byte `fp:"-"`
-	// lateRequest is set if a lock request may still arrive at a store.
-	lateRequest bool
+	// lateRequest is set if a lock request may still arrive at a store, and lateRelease if a request to release locks may.
+	lateRequest, lateRelease bool
 	// finishedTxn is the start_ts of a finished transaction whose locks the last Acquire met.
 	finishedTxn ports.Timestamp
 }
@@ -185,6 +185,7 @@ const maxOrphanProbes = 8
 // recordCleanup records what an Acquire or a Release has left behind on unlocked keys. If the machine still runs, it
 // records the cleanup's ID instead.
 func (l *lockSet) recordCleanup(keys [][]byte, c Cleanup) {
+	l.lateRelease = l.lateRelease || c.LateRelease
 	if c.ID != 0 {
 		if l.cleanups == nil {
 			l.cleanups = map[int][][]byte{}

@@ -41,6 +41,8 @@ type finisherData struct {
 	maxDeadline ports.Instant
 	// failure is the first failure, even if the other batches continue after it.
 	failure sm.FailureRef
+	// lateRelease is set if a PessimisticRollback got no response, and so may still arrive at its store.
+	lateRelease bool
 }
 
 type finisherState uint8
@@ -179,6 +181,7 @@ func (s *keyFinisher) onCallState(env *sm.Env, now ports.Instant, i int, out *sm
 	case route.Ready:
 		s.fan.Send(env, now, i, s.request(w), out)
 	case route.Finished:
+		s.lateRelease = s.lateRelease || s.verb == ports.VerbPessimisticRollback && w.Call.MayBeApplied()
 		switch w.Call.ResultKind() {
 		case route.Replied:
 			s.renewDeadline(now)
@@ -259,6 +262,7 @@ func (s *keyFinisher) Fingerprint(h *sm.Hash) {
 	h.Instant(s.maxDeadline)
 	s.fan.Fingerprint(h)
 	s.failure.Fingerprint(h)
+	h.Bool(s.lateRelease)
 }
 
 // String implements [sm.Machine].

@@ -46,6 +46,9 @@ func (r *Release) Trouble() *sm.Failure {
 	return r.finisher.failure.OrNil()
 }
 
+// LateRelease reports whether a request to release the keys may still arrive at a store.
+func (r *Release) LateRelease() bool { return r.finisher.lateRelease }
+
 // Step implements [sm.Machine].
 func (r *Release) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	switch {

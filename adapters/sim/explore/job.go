@@ -24,6 +24,7 @@ func (j *job) fingerprint(h *sm.Hash) {
 	}
 	h.Bool(j.cleanup.Locked)
 	h.Bool(j.cleanup.Orphans)
+	h.Bool(j.cleanup.LateRelease)
 	h.Bool(j.late)
 }
 
@@ -68,7 +69,7 @@ func cleanupOf(m sm.Machine) pessimistic.Cleanup {
 	if m, ok := m.(*txn.Acquire); ok {
 		return pessimistic.AcquireResult(m).Cleanup
 	}
-	return pessimistic.Cleanup{Locked: true, Orphans: m.(*txn.Release).Trouble() != nil}
+	return pessimistic.ReleaseResult(m.(*txn.Release))
 }
 
 // endWait ends a call's wait for a job if the job has finished, the call is cancelled, or its deadline has passed.
