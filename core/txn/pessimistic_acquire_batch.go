@@ -256,8 +256,9 @@ func (a *Acquire) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.K
 // key each wait ends at another holder, and the checks would delay the holders' commits. A store reports a lock's age
 // only if the lock was written during the wait (tikv: src/server/lock_manager/waiter_manager.rs, update_waiter).
 //
-// The lock must be a primary that has not expired, which a check could not remove. A secondary lock may be left over
-// from a finished transaction. A call also needs the check in order to fail: after its lock wait, or with Brief.
+// The lock must be a primary that has not expired, which a check could not remove. A secondary or shared lock may be
+// left over from a finished transaction. A call also needs the check in order to fail: after its lock wait deadline, or
+// with Brief.
 func (a *Acquire) skipsStatusCheck(now ports.Instant, locks []ports.Lock) bool {
 	l := &locks[0]
 	justLocked := len(locks) == 1 && l.DurationToLastUpdate > 0 && !a.anyExpired(now, locks)

@@ -7,4 +7,9 @@
 //
 //	go test ./tests/slow -v -whole                                   # the first bad delay of each row
 //	go test ./tests/slow -v -run SlowCluster/Rollback/queue -delay 4s  # the requests of one cell
+//
+// TestLargeCrowdOnAHotKey runs fifty writers of one key, and bounds the requests for each commit and the longest call.
+// It runs a sample of its cells, unless TIKVX_FULL_SIZE is set:
+//
+//	TIKVX_FULL_SIZE=1 go test ./tests/slow -v -run HotKey  # the figures of every cell
 package slow
