@@ -7,8 +7,13 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// batchSize is the number of entries or records that one call of compare examines. It is no part of the stored format.
-const batchSize = 128
+// The size of a batch is no part of the stored format.
+const (
+	// batchSize is the number of entries or records that one call of compare examines.
+	batchSize = 128
+	// batchEntries is the number of entries after which a batch examines no further record.
+	batchEntries = 1024
+)
 
 // Check compares each declared index with the records, as r sees them, and changes nothing. It fails with [ErrCorrupt]
 // at the first entry that is wrong or missing, and with [ErrNotReady] if an index is not ready. The Key of the
@@ -57,16 +62,19 @@ func (t *Table[R]) compare(ctx context.Context, r app.Reader, ix Index[R], after
 	if err != nil || len(found) == 0 {
 		return b, err
 	}
+	b.examined = len(found)
 	if inEntries {
 		b.stray, err = t.findStray(ctx, r, ix, found)
 	} else {
-		b.missing, err = t.findMissing(ctx, r, ix, found)
+		b.missing, b.examined, err = t.findMissing(ctx, r, ix, found)
 	}
-	if len(found) == batchSize || len(b.missing) > 0 {
-		b.last = found[len(found)-1].Key
+	if err != nil {
+		return b, err
 	}
-	b.examined = len(found)
-	return b, err
+	if len(found) == batchSize || b.examined < len(found) || len(b.missing) > 0 {
+		b.last = found[b.examined-1].Key
+	}
+	return b, nil
 }
 
 func (t *Table[R]) findStray(ctx context.Context, r app.Reader, ix Index[R], entries []app.KV) ([]app.KV, error) {
@@ -76,36 +84,40 @@ func (t *Table[R]) findStray(ctx context.Context, r app.Reader, ix Index[R], ent
 	}
 	var stray []app.KV
 	for _, entry := range entries {
-		if _, matches, err := t.match(ix, entry, records); err != nil {
+		if _, wanted, err := t.target(ix, entry, records); err != nil {
 			return nil, err
-		} else if !matches {
+		} else if !wanted.has(entry.Key) {
 			stray = append(stray, entry)
 		}
 	}
 	return stray, nil
 }
 
-func (t *Table[R]) findMissing(ctx context.Context, r app.Reader, ix Index[R], records []app.KV) ([]app.KV, error) {
-	var wanted, missing []app.KV
-	for _, kv := range records {
+// findMissing returns the entries that records lack. It examines only the first records if these have many entries.
+func (t *Table[R]) findMissing(
+	ctx context.Context, r app.Reader, ix Index[R], records []app.KV,
+) (missing []app.KV, examined int, _ error) {
+	var wanted []app.KV
+	for ; examined < len(records) && len(wanted) < batchEntries; examined++ {
+		kv := records[examined]
 		record, err := t.load(kv.Key, kv.Value)
 		if err != nil {
-			return nil, err
+			return nil, 0, err
 		}
-		if entry, err := t.entry(ix, kv.Key, record); err != nil {
-			return nil, err
-		} else if entry != nil {
-			wanted = append(wanted, app.KV{Key: entry, Value: kv.Key})
+		entries, err := t.entries(ix, kv.Key, record)
+		if err != nil {
+			return nil, 0, err
 		}
+		wanted = entries.appendOnly(wanted, kv.Key, nil)
 	}
 	stored, err := r.BatchGet(ctx, keysIn(wanted))
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	for _, entry := range wanted {
 		if !bytes.Equal(valueOf(stored, entry.Key), entry.Value) {
 			missing = append(missing, entry)
 		}
 	}
-	return missing, nil
+	return missing, examined, nil
 }

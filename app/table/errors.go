@@ -48,7 +48,7 @@ func misuse(argument, format string, args ...any) *app.Error {
 // checkCall checks the arguments that every call has. argument names the reader, the transaction or the client.
 func (t *Table[R]) checkCall(ctx context.Context, argument string, isNil bool) error {
 	switch {
-	case t == nil || t.records.key == nil:
+	case t == nil || t.key == nil:
 		return misuse("table", "it is the zero value; declare one with New")
 	case ctx == nil:
 		return misuse("context", "must not be nil")

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -41,6 +42,13 @@ var (
 		return emails.Key(r.Email)
 	})
 
+	// These indexes have an entry for each word of a record's City and Email.
+	tags    = tuple.Of1[string](tuple.New("tag"))
+	aliases = tuple.Of1[string](tuple.New("alias"))
+	byTag   = table.SortedEach(tuple.Space(tags), func(r rec) [][]byte { return wordKeys(tags, r.City) })
+	byAlias = table.UniqueEach(tuple.Space(aliases), func(r rec) [][]byte { return wordKeys(aliases, r.Email) })
+	tagged  = declare(byTag, byAlias)
+
 	// These are four releases of one table.
 	bare, withCity, withEmail, full = declare(), declare(byCity), declare(byEmail), declare(byCity, byEmail)
 )
@@ -52,6 +60,13 @@ type (
 
 func declare(indexes ...table.Index[rec]) recs {
 	return table.New(tuple.Space(ids), func(r rec) []byte { return ids.Key(r.ID) }, indexes...)
+}
+
+func wordKeys(of tuple.Of1[string], text string) (keys [][]byte) {
+	for word := range strings.FieldsSeq(text) {
+		keys = append(keys, of.Key(word))
+	}
+	return keys
 }
 
 func put(t recs, records ...rec) txnFunc {

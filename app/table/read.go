@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/internal/tableformat"
@@ -48,7 +49,8 @@ func (t *Table[R]) getUnique(ctx context.Context, r app.Reader, ix Index[R], key
 	if pairs, err = r.BatchGet(ctx, t.targets(entry)); err != nil {
 		return none, err
 	}
-	return t.follow(ix, entry, pairs)
+	record, _, err := t.follow(ix, entry, pairs)
+	return record, err
 }
 
 // Query selects a page of records.
@@ -65,7 +67,8 @@ type Query struct {
 }
 
 // Page returns a page of records, and the cursor of the next page, which is empty after the last page. A page of an
-// index takes two round trips, and can fail as described for [Table.Get].
+// index takes two round trips, and can fail as described for [Table.Get]. If the range has several keys of one record
+// (see [SortedEach]), a page can be short or empty although others follow.
 //
 // The cursor is safe in a URL, and does not expire. It is not secret: it contains the whole key of the page's last
 // record or entry. If pages are read from different snapshots, a record whose key changes can appear twice or never.
@@ -85,21 +88,31 @@ func (t *Table[R]) Page(ctx context.Context, r app.Reader, q Query) (records []R
 		found = found[:q.Limit]
 		next = base64.RawURLEncoding.EncodeToString(found[q.Limit-1].Key)
 	}
-	read := func(kv app.KV) (R, error) { return t.load(kv.Key, kv.Value) }
+	var targets app.Pairs
 	if ix.name != t.records.name {
-		pairs, err := t.readReady(ctx, r, ix, t.targets(found...)...)
+		if targets, err = t.readReady(ctx, r, ix, t.targets(found...)...); err != nil {
+			return nil, "", err
+		}
+	}
+	records = make([]R, 0, len(found))
+	for _, kv := range found {
+		record, entries, err := t.follow(ix, kv, targets)
 		if err != nil {
 			return nil, "", err
 		}
-		read = func(entry app.KV) (R, error) { return t.follow(ix, entry, pairs) }
-	}
-	records = make([]R, len(found))
-	for i, kv := range found {
-		if records[i], err = read(kv); err != nil {
-			return nil, "", err
+		if !slices.ContainsFunc(entries, func(other []byte) bool { return q.precedes(other, kv.Key) }) {
+			records = append(records, record)
 		}
 	}
 	return records, next, nil
+}
+
+// precedes reports whether the query, without its cursor, reads the key a before the key b.
+func (q Query) precedes(a, b []byte) bool {
+	if q.Reverse {
+		return q.Range.Contains(a) && bytes.Compare(a, b) > 0
+	}
+	return q.Range.Contains(a) && bytes.Compare(a, b) < 0
 }
 
 // plan returns the index that a query selects, which can be the primary index, and the options of its scan. The scan
@@ -147,26 +160,32 @@ func (t *Table[R]) targets(entries ...app.KV) (keys [][]byte) {
 	return keys
 }
 
-// follow returns the record among pairs to which an entry leads. It fails unless that record has this entry.
-func (t *Table[R]) follow(ix Index[R], entry app.KV, pairs app.Pairs) (none R, _ error) {
-	record, matches, err := t.match(ix, entry, pairs)
-	if err == nil && !matches {
-		return none, ix.corrupt(entry.Key)
+// follow returns the record of a pair that was read from an index, which can be the primary index. For an entry, it
+// also returns all entries of that record, and fails unless the record is among targets and has this entry.
+func (t *Table[R]) follow(ix Index[R], kv app.KV, targets app.Pairs) (none R, _ entrySet, _ error) {
+	if ix.name == t.records.name {
+		record, err := t.load(kv.Key, kv.Value)
+		return record, nil, err
 	}
-	return record, err
+	record, entries, err := t.target(ix, kv, targets)
+	if err == nil && !entries.has(kv.Key) {
+		return none, nil, ix.corrupt(kv.Key)
+	}
+	return record, entries, err
 }
 
-// match is like follow, but fails only for a record that cannot be decoded.
-func (t *Table[R]) match(ix Index[R], entry app.KV, pairs app.Pairs) (record R, matches bool, err error) {
+// target returns the record among pairs to which an entry leads, and the entries that this record should have. It
+// fails only for a record that cannot be decoded.
+func (t *Table[R]) target(ix Index[R], entry app.KV, pairs app.Pairs) (record R, entries entrySet, err error) {
 	value := valueOf(pairs, entry.Value)
 	if value == nil || !t.records.has(entry.Value) {
-		return record, false, nil
+		return record, nil, nil
 	}
 	if record, err = t.load(entry.Value, value); err != nil {
-		return record, false, err
+		return record, nil, err
 	}
-	want, _ := t.entry(ix, entry.Value, record) // a record that cannot be indexed has no entry
-	return record, bytes.Equal(want, entry.Key), nil
+	entries, _ = t.entries(ix, entry.Value, record) // a record that cannot be indexed has no entry
+	return record, entries, nil
 }
 
 // valueOf returns nil only if the key does not exist.

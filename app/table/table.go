@@ -10,27 +10,33 @@ import (
 	"github.com/tikvx/tikvx/internal/tableformat"
 )
 
-// maxEntrySize is the longest key that TiKV accepts by default in a keyspace. All clients must agree on which entries
-// can exist, so the limit does not follow [app.Limits].
-const maxEntrySize = 7275
+// All clients must agree on which entries can exist, so these limits do not follow [app.Limits].
+const (
+	// maxEntrySize is the longest key that TiKV accepts by default in a keyspace.
+	maxEntrySize = 7275
+	// maxEntries is the number of entries that one record can have in one index.
+	maxEntries = 1000
+)
 
 // Table declares records of type R and their indexes. Create one with [New]. It is immutable, has neither a client nor
 // a cache, and is safe for concurrent use.
 type Table[R any] struct {
 	// records is the primary index. Its prefix is the key of the catalog.
 	records Index[R]
+	key     func(R) []byte
 	indexes []Index[R]
 	encode  func(R) ([]byte, error)
 	decode  func([]byte) (R, error)
 }
 
-// Index declares a further way to find the records of a table. Create one with [Sorted] or [Unique].
+// Index declares a further way to find the records of a table. Create one with [Sorted], [Unique], [SortedEach] or
+// [UniqueEach].
 type Index[R any] struct {
 	space tuple.Space
 	// prefix is the space's own key, which holds the position of a build. name identifies the index in the catalog.
 	prefix        []byte
 	name          string
-	key           func(R) []byte
+	keys          func(R) [][]byte
 	unique, later bool
 }
 
@@ -41,7 +47,7 @@ type Index[R any] struct {
 func New[R any](space tuple.Space, key func(R) []byte, indexes ...Index[R]) *Table[R] {
 	all := append([]Index[R]{Unique(space, key)}, indexes...)
 	for i, ix := range all {
-		if ix.prefix == nil || ix.key == nil {
+		if ix.prefix == nil || ix.keys == nil {
 			panic("table.New: a space or a key function is missing")
 		}
 		for _, other := range all[:i] {
@@ -51,7 +57,7 @@ func New[R any](space tuple.Space, key func(R) []byte, indexes ...Index[R]) *Tab
 		}
 	}
 	return &Table[R]{
-		records: all[0], indexes: all[1:],
+		records: all[0], key: key, indexes: all[1:],
 		encode: func(record R) ([]byte, error) { return json.Marshal(&record) },
 		decode: func(value []byte) (record R, err error) {
 			err = json.Unmarshal(value, &record)
@@ -67,23 +73,43 @@ func (t *Table[R]) WithCodec(encode func(R) ([]byte, error), decode func([]byte)
 		panic("table.WithCodec: a function is missing")
 	}
 	decodeCopy := func(value []byte) (R, error) { return decode(bytes.Clone(value)) }
-	return &Table[R]{records: t.records, indexes: t.indexes, encode: encode, decode: decodeCopy}
+	return &Table[R]{records: t.records, key: t.key, indexes: t.indexes, encode: encode, decode: decodeCopy}
 }
 
 // Sorted declares an index in which several records can have the same key. Such records follow each other in the order
 // of their own keys, whose elements the index appends to its key.
 //
 // key returns a key of the space, always with the same number of elements, or nil to leave the record out. The result
-// must depend only on the record, and must stay the same in later releases: a new function needs a new space. A record
-// whose entry has a key of more than 7,275 bytes is rejected with [app.ErrTooLarge].
+// must depend only on the record, and must stay the same in later releases: a new function needs a new space. key must
+// not reuse the memory of an earlier result. A record whose entry has a key of more than 7,275 bytes is rejected with
+// [app.ErrTooLarge].
 func Sorted[R any](space tuple.Space, key func(R) []byte) Index[R] {
-	return Index[R]{space: space, prefix: space.Key(), name: tableformat.Name(tuple.Format(space.Key())), key: key}
+	if key == nil {
+		return SortedEach[R](space, nil) // New rejects it
+	}
+	return SortedEach(space, func(record R) [][]byte { return [][]byte{key(record)} })
 }
 
 // Unique is like [Sorted], but no two records can have the same key. A duplicate fails the write call or the commit
 // with [app.ErrKeyExists]; see [Taken]. An index that is added to a table guarantees this once [Table.Build] has ended.
 func Unique[R any](space tuple.Space, key func(R) []byte) Index[R] {
 	ix := Sorted(space, key)
+	ix.unique = true
+	return ix
+}
+
+// SortedEach is like [Sorted], but a record has an entry for each key that keys returns, such as one for each of its
+// tags. The order of the keys does not matter, nil keys are ignored, and equal keys count once. A record with more than
+// 1,000 different keys is rejected with [app.ErrTooLarge].
+//
+// A query returns a record once, at the first of its keys that the query reads.
+func SortedEach[R any](space tuple.Space, keys func(R) [][]byte) Index[R] {
+	return Index[R]{space: space, prefix: space.Key(), name: tableformat.Name(tuple.Format(space.Key())), keys: keys}
+}
+
+// UniqueEach is like [SortedEach], but no two records can have a key in common; see [Unique].
+func UniqueEach[R any](space tuple.Space, keys func(R) [][]byte) Index[R] {
+	ix := SortedEach(space, keys)
 	ix.unique = true
 	return ix
 }
@@ -103,23 +129,44 @@ func (ix Index[R]) has(key []byte) bool {
 	return len(key) > len(ix.prefix) && bytes.HasPrefix(key, ix.prefix) && key[len(ix.prefix)] != 0xff
 }
 
-// entry returns the key of the entry that the record at key has in an index, or nil if it has none.
-func (t *Table[R]) entry(ix Index[R], key []byte, record R) ([]byte, error) {
-	entry := ix.key(record)
-	switch {
-	case entry == nil:
-		return nil, nil
-	case !ix.has(entry) && (ix.unique || !bytes.Equal(entry, ix.prefix)):
-		return nil, newError(app.ErrMisuse, key, "the function of the index %s must return a key within that space", ix.name)
-	case !ix.unique:
-		entry = slices.Concat(entry, key[len(t.records.prefix):])
+// keysOf returns a record's keys in the index, sorted and without repetitions.
+func (ix Index[R]) keysOf(record R) [][]byte {
+	keys := slices.DeleteFunc(slices.Clone(ix.keys(record)), func(key []byte) bool { return key == nil })
+	slices.SortFunc(keys, bytes.Compare)
+	return slices.CompactFunc(keys, bytes.Equal)
+}
+
+// entrySet holds the keys of one record's entries in one index, in ascending order.
+type entrySet [][]byte
+
+func (s entrySet) has(entry []byte) bool {
+	_, found := slices.BinarySearchFunc(s, entry, bytes.Compare)
+	return found
+}
+
+// entries returns the entries that the record at key has in an index.
+func (t *Table[R]) entries(ix Index[R], key []byte, record R) (entrySet, error) {
+	entries := ix.keysOf(record)
+	if len(entries) > maxEntries {
+		return nil, newError(app.ErrTooLarge, key,
+			"a record has %d keys in the index %s, and the limit is %d", len(entries), ix.name, maxEntries)
 	}
-	if len(entry) > maxEntrySize {
-		e := newError(app.ErrTooLarge, key, "a record's key in the index %s", ix.name)
-		e.Argument, e.Size, e.Limit = "key", len(entry), maxEntrySize
-		return nil, e
+	for i, entry := range entries {
+		switch {
+		case !ix.has(entry) && (ix.unique || !bytes.Equal(entry, ix.prefix)):
+			return nil, newError(app.ErrMisuse, key,
+				"the function of the index %s must return a key within that space", ix.name)
+		case !ix.unique:
+			entries[i] = slices.Concat(entry, key[len(t.records.prefix):])
+		}
+		if len(entries[i]) > maxEntrySize {
+			e := newError(app.ErrTooLarge, key, "a record's key in the index %s", ix.name)
+			e.Argument, e.Size, e.Limit = "key", len(entries[i]), maxEntrySize
+			return nil, e
+		}
 	}
-	return entry, nil
+	slices.SortFunc(entries, bytes.Compare) // the appended elements can reorder keys of different lengths
+	return entries, nil
 }
 
 // load decodes a stored record.

@@ -62,8 +62,8 @@ func (t *Table[R]) Delete(ctx context.Context, tx *app.Txn, keys ...[]byte) erro
 }
 
 func (t *Table[R]) keysOf(records []R) (keys [][]byte) {
-	for i := 0; i < len(records) && t != nil && t.records.key != nil; i++ { // write rejects the zero Table
-		keys = append(keys, t.records.key(records[i]))
+	for i := 0; i < len(records) && t != nil && t.key != nil; i++ { // write rejects the zero Table
+		keys = append(keys, t.key(records[i]))
 	}
 	return keys
 }
@@ -107,10 +107,20 @@ func (t *Table[R]) write(ctx context.Context, tx *app.Txn, keys [][]byte, next s
 	})
 }
 
-// move has the entry of the record at key in each declared index, or nil, before and after a call.
+// move holds the entries of the record at key in each declared index, before and after a call.
 type move struct {
 	key      []byte
-	from, to [][]byte
+	from, to []entrySet
+}
+
+// appendOnly appends the entries of the record at key that s has and other lacks.
+func (s entrySet) appendOnly(pairs []app.KV, key []byte, other entrySet) []app.KV {
+	for _, entry := range s {
+		if !other.has(entry) {
+			pairs = append(pairs, app.KV{Key: entry, Value: key})
+		}
+	}
+	return pairs
 }
 
 // writeRecords writes the records of a call, and returns one move for each distinct key.
@@ -149,26 +159,26 @@ func (t *Table[R]) writeRecords(
 }
 
 // oldEntries returns the entries of a stored record.
-func (t *Table[R]) oldEntries(c *catalog, key, stored []byte) ([][]byte, error) {
-	entries := make([][]byte, len(t.indexes))
+func (t *Table[R]) oldEntries(c *catalog, key, stored []byte) ([]entrySet, error) {
+	entries := make([]entrySet, len(t.indexes))
 	if stored == nil || len(c.Indexes) == 0 {
 		return entries, nil
 	}
 	record, err := t.load(key, stored)
 	for i := 0; i < len(entries) && err == nil; i++ {
-		entries[i], _ = t.entry(t.indexes[i], key, record) // a record that cannot be indexed has no entry
+		entries[i], _ = t.entries(t.indexes[i], key, record) // a record that cannot be indexed has no entry
 	}
 	return entries, err
 }
 
 // store writes or deletes a record, and returns its entries. It rejects a record whose keys would differ once it has
 // been read back, because nothing could then find or delete its entries.
-func (t *Table[R]) store(tx *app.Txn, key []byte, record *R) ([][]byte, error) {
-	entries := make([][]byte, len(t.indexes))
+func (t *Table[R]) store(tx *app.Txn, key []byte, record *R) ([]entrySet, error) {
+	entries := make([]entrySet, len(t.indexes))
 	if record == nil {
 		return entries, tx.Delete(key)
 	}
-	if !bytes.Equal(t.records.key(*record), key) {
+	if !bytes.Equal(t.key(*record), key) {
 		return nil, misuse("record", "Update cannot change its key; delete the record, and insert a new one")
 	}
 	value, err := t.encode(*record)
@@ -180,13 +190,13 @@ func (t *Table[R]) store(tx *app.Txn, key []byte, record *R) ([][]byte, error) {
 		return nil, unencodable(err)
 	}
 	for _, ix := range append([]Index[R]{t.records}, t.indexes...) {
-		if !bytes.Equal(ix.key(*record), ix.key(decoded)) {
+		if !slices.EqualFunc(ix.keysOf(*record), ix.keysOf(decoded), bytes.Equal) {
 			return nil, misuse("record", "its key in %s changes when it is encoded and decoded; "+
 				"JSON needs exported fields and UTF-8", ix.name)
 		}
 	}
 	for i, ix := range t.indexes {
-		if entries[i], err = t.entry(ix, key, decoded); err != nil {
+		if entries[i], err = t.entries(ix, key, decoded); err != nil {
 			return nil, err
 		}
 	}
@@ -202,13 +212,8 @@ func (t *Table[R]) writeEntries(ctx context.Context, tx *app.Txn, c *catalog, i 
 	}
 	var removed, added []app.KV
 	for _, m := range moves {
-		changed := !bytes.Equal(m.from[i], m.to[i])
-		if changed && m.from[i] != nil {
-			removed = append(removed, app.KV{Key: m.from[i], Value: m.key})
-		}
-		if changed && m.to[i] != nil {
-			added = append(added, app.KV{Key: m.to[i], Value: m.key})
-		}
+		removed = m.from[i].appendOnly(removed, m.key, m.to[i])
+		added = m.to[i].appendOnly(added, m.key, m.from[i])
 	}
 	var err error
 	if ix.unique && ix.stateIn(c) == tableformat.Building && len(removed) > 0 {
