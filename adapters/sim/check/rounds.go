@@ -1,6 +1,7 @@
 package check
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"time"
@@ -28,8 +29,9 @@ type blockedCall struct {
 	locks  []blockingLock
 }
 
-// blockingLock is a lock that blocked an attempt. alive is set if a later status check found that its transaction may
-// still be running. busy is set if a store was too busy for the status check.
+// blockingLock is a lock that blocked an attempt. alive is set if its transaction may still be running: a status check
+// has found that, or the lock is a primary that was written during the attempt's lock wait. busy is set if a store was
+// too busy for the status check.
 type blockingLock struct {
 	key         string
 	start       ports.Timestamp
@@ -170,5 +172,7 @@ func (m *Rounds) recordLock(a *sim.Attempt, err *ports.KeyError) {
 		e = &blockedCall{client: a.Client}
 		m.blocked[a.Caller] = e
 	}
-	e.locks = append(e.locks, blockingLock{key: string(err.Lock.Key), start: err.Lock.StartTS})
+	l := &err.Lock
+	alive := l.DurationToLastUpdate > 0 && bytes.Equal(l.Key, l.Primary)
+	e.locks = append(e.locks, blockingLock{key: string(l.Key), start: l.StartTS, alive: alive})
 }

@@ -56,6 +56,37 @@ func TestRetryNeedsResolvedLocks(t *testing.T) {
 	}
 }
 
+// Only a primary that was written during the lock wait shows by itself that its transaction is running.
+func TestRetryBehindANewHolder(t *testing.T) {
+	w, err := sim.New(sim.Config{})
+	require.NoError(t, err)
+	client := w.Client("c")
+	attempt := func(retried bool) *sim.Attempt {
+		return &sim.Attempt{
+			Client: client, Header: &ports.Header{IsRetry: retried}, Request: &ports.PessimisticLockRequest{},
+			Caller: sim.Caller{Addr: 1},
+		}
+	}
+	for _, c := range []struct {
+		lock  ports.Lock
+		wrong bool
+	}{
+		{ports.Lock{Primary: []byte("a"), DurationToLastUpdate: 1}, false},
+		{ports.Lock{Primary: []byte("a")}, true},
+		{ports.Lock{Primary: []byte("p"), DurationToLastUpdate: 1}, true},
+	} {
+		d := newDisk()
+		d.locks["a"] = &mvcc.Lock{StartTS: 10}
+		c.lock.Key, c.lock.StartTS = []byte("a"), 10
+		m := check.NewRounds(d)
+		m.Submitted(attempt(false))
+		met := []ports.KeyError{{Kind: ports.KeyLocked, Lock: c.lock}}
+		m.Answered(attempt(false), &ports.PessimisticLockReply{Errors: met})
+		m.Submitted(attempt(true))
+		require.Equal(t, c.wrong, len(m.Wrong()) > 0, "%+v", c.lock)
+	}
+}
+
 // A reply to a finished call is not attributed to the next call with the same address.
 func TestRoundsIgnoreLateReplies(t *testing.T) {
 	w, err := sim.New(sim.Config{})
