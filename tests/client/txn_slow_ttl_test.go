@@ -93,8 +93,8 @@ func TestQuickPrewriteEndsTheLongTTL(t *testing.T) {
 	}
 }
 
-// A pessimistic primary has the usual TTL when its commit begins, and the commit intends a longer one. The prewrite that
-// would grant it waits for the quota, or is lost. Heartbeats must keep the lock from a rival meanwhile.
+// A pessimistic primary has the usual TTL when its commit begins, and the commit intends a longer one. The prewrite
+// that would grant it waits for the quota, or is lost. Heartbeats must keep the lock from a rival meanwhile.
 func TestCommitKeepsAPrimaryThatHasAShorterTTL(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
