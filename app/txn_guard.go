@@ -12,14 +12,25 @@ import (
 //	      │                               └──commit──▶ finished
 //	      └──────────────rollback────────────────────▶ finished     running reads continue
 //
-// The state is one word: the number of running reads in the low 32 bits, then two flags, then the outcome.
-type useGuard struct{ state atomic.Uint64 }
+// The state is one word: the number of running reads in the low 32 bits, then three flags, then the outcome.
+type useGuard struct {
+	state atomic.Uint64
+	// deferred lists the functions of whenIdle that have not run yet.
+	deferred atomic.Pointer[deferredCall]
+}
+
+type deferredCall struct {
+	run  func()
+	next *deferredCall
+}
 
 const (
 	busyFlag     uint64 = 1 << 32
 	finishedFlag uint64 = 1 << 33
+	// deferredFlag is set while a function of whenIdle waits for the running calls.
+	deferredFlag uint64 = 1 << 34
 	// outcomeShift is the bit position of a finished transaction's outcome.
-	outcomeShift = 34
+	outcomeShift = 35
 
 	abortedBits = finishedFlag | uint64(Aborted)<<outcomeShift
 )
@@ -42,13 +53,20 @@ func (g *useGuard) enterRead() guardResult {
 		if e := admitRead(s); e != guardOK {
 			return e
 		}
+		if s&deferredFlag != 0 {
+			return guardBusy
+		}
 		if g.state.CompareAndSwap(s, s+1) {
 			return guardOK
 		}
 	}
 }
 
-func (g *useGuard) leaveRead() { g.state.Add(^uint64(0)) }
+func (g *useGuard) leaveRead() {
+	if g.state.Add(^uint64(0)) == deferredFlag {
+		g.runDeferred()
+	}
+}
 
 // enterWrite admits a call that needs exclusive access. After success the caller must call leaveWrite or finish.
 func (g *useGuard) enterWrite() guardResult {
@@ -61,7 +79,33 @@ func (g *useGuard) enterWrite() guardResult {
 	return guardBusy
 }
 
-func (g *useGuard) leaveWrite() { g.state.And(^busyFlag) }
+func (g *useGuard) leaveWrite() {
+	if g.state.And(^busyFlag) == busyFlag|deferredFlag {
+		g.runDeferred()
+	}
+}
+
+// whenIdle runs f with exclusive access: at once, or else when the last running call leaves. No further call is
+// admitted before that. f does not run if the transaction finishes first. Several functions run in no particular order.
+func (g *useGuard) whenIdle(f func()) {
+	call := &deferredCall{run: f, next: g.deferred.Load()}
+	for !g.deferred.CompareAndSwap(call.next, call) {
+		call.next = g.deferred.Load()
+	}
+	g.state.Or(deferredFlag)
+	g.runDeferred()
+}
+
+// runDeferred runs the functions of whenIdle, unless a call is running.
+func (g *useGuard) runDeferred() {
+	if !g.state.CompareAndSwap(deferredFlag, busyFlag) {
+		return
+	}
+	defer g.leaveWrite()
+	for call := g.deferred.Swap(nil); call != nil; call = call.next {
+		call.run()
+	}
+}
 
 // finish marks the transaction as finished with outcome o. The caller has entered with enterWrite.
 func (g *useGuard) finish(o Outcome) { g.state.Store(finishedFlag | uint64(o)<<outcomeShift) }

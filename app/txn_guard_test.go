@@ -87,3 +87,35 @@ func TestGuardMakesWritesExclusive(t *testing.T) {
 	require.Equal(t, writes, shared)
 	require.Equal(t, guardOK, g.enterWrite())
 }
+
+func TestGuardRunsDeferredFunctionsWhenTheLastCallLeaves(t *testing.T) {
+	var g useGuard
+	runs := 0
+	count := func() {
+		require.Equal(t, guardBusy, g.enterRead(), "the function has exclusive access")
+		runs++
+	}
+	g.whenIdle(count)
+	require.Equal(t, 1, runs)
+
+	require.Equal(t, []guardResult{guardOK, guardOK}, []guardResult{g.enterRead(), g.enterRead()})
+	g.whenIdle(count)
+	g.whenIdle(count)
+	g.leaveRead()
+	require.Equal(t, []guardResult{guardBusy, guardBusy}, []guardResult{g.enterRead(), g.enterWrite()})
+	require.Equal(t, 1, runs)
+	g.leaveRead()
+	require.Equal(t, 3, runs)
+
+	require.Equal(t, guardOK, g.enterWrite())
+	g.whenIdle(count)
+	g.leaveWrite()
+	require.Equal(t, 4, runs)
+
+	require.Equal(t, guardOK, g.enterRead())
+	g.whenIdle(count)
+	require.Equal(t, guardOK, g.tryAbort())
+	g.leaveRead()
+	require.Equal(t, 4, runs, "a finished transaction needs no undo")
+	require.Equal(t, Aborted, g.outcome())
+}

@@ -25,7 +25,7 @@ func (t *Table[R]) Check(ctx context.Context, r app.Reader) error {
 		return err
 	}
 	for _, ix := range t.indexes {
-		if _, err := t.readReady(ctx, r, ix); err != nil {
+		if _, err := t.readReady(ctx, r, nil, ix); err != nil {
 			return err
 		}
 		for after := ix.prefix; after != nil; {
@@ -34,7 +34,7 @@ func (t *Table[R]) Check(ctx context.Context, r app.Reader) error {
 				return err
 			}
 			if wrong := append(b.stray, b.missing...); len(wrong) > 0 {
-				return ix.corrupt(wrong[0].Key)
+				return ix.mismatch(r, wrong[0].Key)
 			}
 			after = b.last
 		}

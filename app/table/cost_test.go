@@ -63,6 +63,40 @@ func TestRoundTrips(t *testing.T) {
 	})
 }
 
+// The tags, the catalog and the records are in regions of their own.
+func TestRoundTripsOfManyRecords(t *testing.T) {
+	const trip = 100 * time.Millisecond
+	runOn(t, sim.Config{Splits: [][]byte{catalogKey, ids.Key(""), ids.Key("5"), tuple.Space(tags).Key()}}, func(w world) {
+		var all []rec
+		var byID, mixed [][]byte
+		for i := range 100 {
+			id := fmt.Sprint(i)
+			all = append(all, rec{ID: id, City: "a b", Email: id + " x" + id})
+			byID, mixed = append(byID, ids.Key(id)), append(mixed, ids.Key(id), aliases.Key(id))
+		}
+		w.do(put(tagged, all...))
+		w.NoErr(w.check(tagged)) // it resolves the locks
+		s := w.snapshot()
+		w.onRequests(func(x *sim.Exchange) { x.Delay(trip) })
+		trips := func(f func()) int {
+			begin := time.Now()
+			f()
+			return int(time.Since(begin) / trip)
+		}
+		q := table.Query{Range: tags.With("b").Range(), Limit: 100}
+		require.Equal(w, 2, trips(func() {
+			found, _, err := tagged.Page(w.ctx, s, q)
+			w.NoErr(err)
+			require.Len(w, found, 100)
+		}))
+		q.Limit = 0
+		require.Equal(w, 2, trips(func() { require.Len(w, w.collect(tagged.Scan(w.ctx, s, q)), 100) }))
+		require.Equal(w, 1, trips(func() { w.NoErr(errorOf(tagged.BatchGet(w.ctx, s, byID))) }))
+		require.Equal(w, 2, trips(func() { w.NoErr(errorOf(tagged.BatchGet(w.ctx, s, mixed))) }))
+		require.Equal(w, 0, trips(func() { w.NoErr(errorOf(tagged.BatchGet(w.ctx, s, nil))) }))
+	})
+}
+
 func TestWritersOfDistinctRecordsDoNotConflict(t *testing.T) {
 	run(t, func(w world) {
 		w = w.with("fast")

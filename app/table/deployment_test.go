@@ -29,26 +29,28 @@ const (
 // deployment runs the processes of two releases.
 type deployment struct {
 	world
+	// kind describes the new release.
+	kind
 	end time.Time
 }
 
 // Old and new writers, two builders that sometimes repair, a dropper and a reader run under all faults and kills.
 func TestDeploymentUnderFaults(t *testing.T) {
 	simtest.Check(t, sim.Config{}, inWorld(func(w world) {
-		d := deployment{w, time.Now().Add(deploymentTime)}
+		d := deployment{w, kinds[w.Seed()/2%2], time.Now().Add(deploymentTime)}
 		for i := range 5 {
 			w.do(saveWithCopy(bare, rec{ID: fmt.Sprint(i), Email: fmt.Sprint("e", i), City: "c0"}))
 		}
 		w.Always("exact", exact)
 		w.Always("copied", copied)
-		for i, release := range []recs{bare, bare, full, full} {
+		for i, release := range []recs{bare, bare, d.table, d.table} {
 			d.repeat(fmt.Sprint("writer", i), 12*time.Second, func(ctx context.Context, db *app.Client) error {
 				return d.write(ctx, db, release)
 			})
 		}
 		for i := range 2 {
 			d.repeat(fmt.Sprint("builder", i), 20*time.Second, func(ctx context.Context, db *app.Client) error {
-				return full.Build(ctx, db, table.BuildOptions{Repair: w.Choose(3) == 1})
+				return d.table.Build(ctx, db, table.BuildOptions{Repair: w.Choose(3) == 1})
 			})
 		}
 		if w.Seed()%2 == 1 {
@@ -56,7 +58,7 @@ func TestDeploymentUnderFaults(t *testing.T) {
 		}
 		d.repeat("reader", 15*time.Second, func(ctx context.Context, db *app.Client) error { return db.View(ctx, d.read) })
 		w.WaitFor(deploymentTime, 20*time.Minute)
-		w.Sometimes("a build ends during the faults", stateOf(w.data(), "city") == "ready")
+		w.Sometimes("a build ends during the faults", d.isReady(d.sorted))
 		d.finishBuild()
 	}))
 }
@@ -84,9 +86,9 @@ func saveWithCopy(t recs, r rec) txnFunc {
 // write stores or deletes a record, sometimes slowly. A pessimistic writer locks a record that can be newer than its
 // snapshot, or calls Advance before its commit.
 func (d deployment) write(ctx context.Context, db *app.Client, t recs) error {
-	r := rec{ID: fmt.Sprint(d.Choose(deployedRecords)), City: fmt.Sprint("c", d.Choose(3)), N: d.Choose(9)}
+	r := rec{ID: fmt.Sprint(d.Choose(deployedRecords)), City: d.text("c", 3), N: d.Choose(9)}
 	if d.Choose(2) == 0 {
-		r.Email = fmt.Sprint("e", d.Choose(9))
+		r.Email = d.text("e", 9)
 	}
 	change := saveWithCopy(t, r)
 	if d.Choose(4) == 1 {
@@ -107,9 +109,23 @@ func (d deployment) write(ctx context.Context, db *app.Client, t recs) error {
 	return db.Update(ctx, inOrder(change, pause))
 }
 
+// text returns one of n words, or two of them if the indexes have several keys for a record.
+func (d deployment) text(prefix string, n int) string {
+	if d.table == tagged {
+		return fmt.Sprint(prefix, d.Choose(n), " ", prefix, d.Choose(n))
+	}
+	return fmt.Sprint(prefix, d.Choose(n))
+}
+
+func (d deployment) isReady(index tuple.Of1[string]) bool {
+	_, _, err := d.table.Page(d.ctx, d.snapshot(), table.Query{Range: index.Range(), Limit: 1})
+	d.NoErr(except(err, table.ErrNotReady))
+	return err == nil
+}
+
 // read compares the pages of an index with the copies.
 func (d deployment) read(ctx context.Context, s *app.Snapshot) error {
-	got, err := allPages(ctx, s, table.Query{Range: cities.Range(), Limit: 3})
+	got, err := d.allPages(ctx, s, table.Query{Range: d.sorted.Range(), Limit: 3})
 	if err != nil {
 		return err
 	}
@@ -122,7 +138,7 @@ func (d deployment) read(ctx context.Context, s *app.Snapshot) error {
 		d.NoErr(json.Unmarshal(kv.Value, &r))
 		m[r.ID] = r
 	}
-	require.Equal(d, m.list(anyRecord, cityOf), got)
+	require.Equal(d, m.list(d.sortedWords, anyWord, false), got)
 	return nil
 }
 
@@ -139,14 +155,14 @@ func copied(data map[string][]byte) error {
 func (d deployment) finishBuild() {
 	for range deployedRecords {
 		var e *app.Error
-		if err := d.build(full); !errors.As(err, &e) || e.Code != app.ErrKeyExists {
+		if err := d.build(d.table); !errors.As(err, &e) || e.Code != app.ErrKeyExists {
 			d.NoErr(err)
 			break
 		}
 		id, err := ids.Parse(e.Value)
 		d.NoErr(err)
-		d.do(saveWithCopy(full, rec{ID: id}))
+		d.do(saveWithCopy(d.table, rec{ID: id}))
 	}
-	d.requireReady("city")
-	d.requireReady("email")
+	require.True(d, d.isReady(d.sorted) && d.isReady(d.unique))
+	d.NoErr(exact(d.data()))
 }

@@ -11,8 +11,9 @@
 //			table.Unique(tuple.Space(emails), func(p Person) []byte { return emails.Key(p.Email) }))
 //	)
 //
-// A new table needs no set-up. To add an index, deploy code that declares it with [Index.Later], and then call
-// [Table.Build]. docs/guide/tables.md describes deployments and rollbacks, and docs/dump-format.md the stored format.
+// A new table needs no set-up, but its first writes conflict with each other. That hides write skew in a simulated
+// test, so call [Table.Build] there first. To add an index, deploy code that declares it with [Index.Later], and then
+// call Build. docs/guide/tables.md describes deployments and rollbacks, and docs/dump-format.md the stored format.
 //
 // # Guarantee
 //

@@ -48,8 +48,8 @@ func misuse(argument, format string, args ...any) *app.Error {
 // checkCall checks the arguments that every call has. argument names the reader, the transaction or the client.
 func (t *Table[R]) checkCall(ctx context.Context, argument string, isNil bool) error {
 	switch {
-	case t == nil || t.key == nil:
-		return misuse("table", "it is the zero value; declare one with New")
+	case t.isZero():
+		return zeroTable()
 	case ctx == nil:
 		return misuse("context", "must not be nil")
 	case isNil:
@@ -57,6 +57,10 @@ func (t *Table[R]) checkCall(ctx context.Context, argument string, isNil bool) e
 	}
 	return nil
 }
+
+func (t *Table[R]) isZero() bool { return t == nil || t.key == nil }
+
+func zeroTable() error { return misuse("table", "it is the zero value; declare one with New") }
 
 // unencodable returns the error for a record that the codec rejects. The codec's text may contain values.
 func unencodable(cause error) error {
@@ -72,11 +76,22 @@ func (t *Table[R]) undecodable(key []byte, cause error) error {
 	return e
 }
 
-func (ix Index[R]) corrupt(entry []byte) error {
+// mismatch returns the error for an entry that, as r sees it, is wrong or missing.
+func (ix Index[R]) mismatch(r app.Reader, entry []byte) error {
+	if s, ok := r.(*app.Snapshot); ok && app.AccessOf(s).IgnoresLocks() {
+		e := misuse("reader", "the index %s does not match the records in a ReadCommitted snapshot, "+
+			"which can see part of a commit; omit that option", ix.name)
+		e.Key = bytes.Clone(entry)
+		return e
+	}
 	e := newError(app.ErrAssertion, entry,
 		"corrupt data: the index %s does not match the records; call Build with Repair", ix.name)
 	e.Err = ErrCorrupt
 	return e
+}
+
+func (ix Index[R]) duplicateText() string {
+	return "two records have the same key in the unique index " + ix.name
 }
 
 func (ix Index[R]) notReady() error {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -99,6 +100,8 @@ func inOrder(fs ...txnFunc) txnFunc {
 
 func advance(ctx context.Context, tx *app.Txn) error { return errorOf(tx.Advance(ctx)) }
 
+func becomePessimistic(_ context.Context, tx *app.Txn) error { return tx.Configure(app.Pessimistic()) }
+
 func errorOf[T any](_ T, err error) error { return err }
 
 // except returns err, or nil if it matches one of the allowed errors.
@@ -120,34 +123,66 @@ func stateOf(data map[string][]byte, index string) string {
 
 // exact is the invariant, written without the package: a ready index has exactly the entries of the records.
 func exact(data map[string][]byte) error {
-	want := map[string]map[string]string{"city": {}, "email": {}}
-	got := map[string]map[string]string{"city": {}, "email": {}}
-	for k, value := range data {
-		switch key := []byte(k); {
-		case ids.Range().Contains(key):
+	for _, ix := range []struct {
+		name   string
+		space  tuple.Of1[string]
+		unique bool
+		words  func(rec) []string
+	}{
+		{"city", cities, false, cityOf}, {"email", emails, true, emailOf},
+		{"tag", tags, false, tagsOf}, {"alias", aliases, true, aliasesOf},
+	} {
+		if stateOf(data, ix.name) != "ready" {
+			continue
+		}
+		want, got := map[string]string{}, map[string]string{}
+		for key, value := range data {
+			if ix.space.Range().Contains([]byte(key)) {
+				got[key] = string(value)
+			}
+			if !ids.Range().Contains([]byte(key)) {
+				continue
+			}
 			var r rec
 			if err := json.Unmarshal(value, &r); err != nil {
 				return err
 			}
-			want["city"][string(tuple.Of2[string, string](cities).Key(r.City, r.ID))] = k
-			if entry := string(emails.Key(r.Email)); want["email"][entry] != "" {
-				want["email"][entry] = "two records"
-			} else if r.Email != "" {
-				want["email"][entry] = k
+			for _, word := range ix.words(r) {
+				entry := string(tuple.Of2[string, string](ix.space).Key(word, r.ID))
+				if ix.unique {
+					entry = string(ix.space.Key(word))
+				}
+				if other := want[entry]; other != "" && other != key {
+					return fmt.Errorf("wrong index: two records have the key %q", entry)
+				}
+				want[entry] = key
 			}
-		case cities.Range().Contains(key):
-			got["city"][k] = string(value)
-		case emails.Range().Contains(key):
-			got["email"][k] = string(value)
 		}
-	}
-	for _, index := range []string{"city", "email"} {
-		if stateOf(data, index) == "ready" && !maps.Equal(want[index], got[index]) {
-			return fmt.Errorf("wrong index: it has %q, not %q", got[index], want[index])
+		if !maps.Equal(want, got) {
+			return fmt.Errorf("wrong index: it has %q, not %q", got, want)
 		}
 	}
 	return nil
 }
+
+// These functions return the words under which each index lists a record.
+func idOf(r rec) []string   { return []string{r.ID} }
+func cityOf(r rec) []string { return []string{r.City} }
+func emailOf(r rec) []string {
+	return slices.DeleteFunc([]string{r.Email}, func(s string) bool { return s == "" })
+}
+func tagsOf(r rec) []string    { return strings.Fields(r.City) }
+func aliasesOf(r rec) []string { return strings.Fields(r.Email) }
+
+// kind is a table with a sorted index of City and a unique index of Email, and the words that these indexes list.
+type kind struct {
+	table                    recs
+	sorted, unique           tuple.Of1[string]
+	sortedWords, uniqueWords func(rec) []string
+}
+
+// kinds has a table with one key for a record in each index, and one with several.
+var kinds = []kind{{full, cities, emails, cityOf, emailOf}, {tagged, tags, aliases, tagsOf, aliasesOf}}
 
 // world is a simulated cluster with a client.
 type world struct {
@@ -267,6 +302,15 @@ func (w world) startBuild(t recs) { w.buildUntil(t, false, func(table.Progress) 
 func (w world) inCity(t recs, city string) ([]rec, error) {
 	found, _, err := t.Page(w.ctx, w.snapshot(), table.Query{Range: cities.With(city).Range(), Limit: 1000})
 	return found, err
+}
+
+// collect returns the records of a scan that must succeed.
+func (w world) collect(seq iter.Seq2[rec, error]) (all []rec) {
+	for r, err := range seq {
+		w.NoErr(err)
+		all = append(all, r)
+	}
+	return all
 }
 
 // background starts f, and returns a function that waits for its result.

@@ -40,10 +40,38 @@ var mistakes = []mistake{
 	},
 	{"records not locked", "Advance", "write.go", "lock(ctx, tx, keys...)", "lock(ctx, tx)"},
 	{"the catalog not locked", "Advance", "catalog.go", "lock(ctx, tx, t.records.prefix)", "lock(ctx, tx)"},
-	{"a duplicate's entry not locked", "Advance", "write.go", "if written || tx.IsPessimistic() {", "if written {"},
+	{"a duplicate's entry not locked", "Advance", "write.go", "&& len(freed) > 0 {", "&& len(freed) < 0 {"},
 	{
 		"an inserted entry not locked", "PassingDuplicate", "write.go",
-		"if written || tx.IsPessimistic() {", "if _ = written; tx.IsPessimistic() {",
+		"ContainsFunc(keys, isWritten):", "ContainsFunc(keys[:0], isWritten):",
+	},
+	{
+		"Advance past an unlocked record", "LateAdvance", "write.go",
+		"return app.Access{}.LockBeforeAdvance(tx, keys)", "return nil",
+	},
+	{
+		"Advance past an unlocked entry", "LateAdvance", "write.go",
+		"err = app.Access{}.LockBeforeAdvance(tx, keys)", "err = nil",
+	},
+	{
+		"only the first tag removed", "TagsBesideBuild", "write.go",
+		"m.from[i].appendOnly(", "m.from[i][:min(1, len(m.from[i]))].appendOnly(",
+	},
+	{
+		"only the first tag built", "TagsBesideBuild", "check.go",
+		"entries.appendOnly(", "entries[:min(1, len(entries))].appendOnly(",
+	},
+	{
+		"an outdated tag kept by a repair", "TagsBesideRepair", "check.go",
+		"!wanted.has(entry.Key)", "len(wanted) == 0",
+	},
+	{
+		"an outdated alias kept after a drop", "AliasesBesideDrop", "check.go",
+		"!wanted.has(entry.Key)", "len(wanted) == 0",
+	},
+	{
+		"only the first alias checked for its owner", "AliasesBesideBuild", "write.go",
+		"owner == nil ||", "owner == nil || i > 0 ||",
 	},
 }
 

@@ -1,7 +1,6 @@
 package table_test
 
 import (
-	"cmp"
 	"context"
 	"encoding/base64"
 	"errors"
@@ -23,34 +22,53 @@ import (
 // model maps IDs to records.
 type model map[string]rec
 
-// list returns the records for which keep is true, sorted by a field and then by ID.
-func (m model) list(keep func(rec) bool, field func(rec) string) (all []rec) {
+// list returns the records that have a word for which keep is true. They are sorted by that word and then by ID, and
+// each appears at its first position.
+func (m model) list(words func(rec) []string, keep func(string) bool, reverse bool) (all []rec) {
+	var entries [][2]string
 	for _, r := range m {
-		if keep(r) {
+		for _, word := range words(r) {
+			if keep(word) {
+				entries = append(entries, [2]string{word, r.ID})
+			}
+		}
+	}
+	slices.SortFunc(entries, func(a, b [2]string) int { return slices.Compare(a[:], b[:]) })
+	if reverse {
+		slices.Reverse(entries)
+	}
+	for _, entry := range entries {
+		if r := m[entry[1]]; !slices.Contains(all, r) {
 			all = append(all, r)
 		}
 	}
-	slices.SortFunc(all, func(a, b rec) int { return cmp.Or(cmp.Compare(field(a), field(b)), cmp.Compare(a.ID, b.ID)) })
 	return all
 }
 
-func anyRecord(rec) bool   { return true }
-func cityOf(r rec) string  { return r.City }
-func emailOf(r rec) string { return r.Email }
+func anyWord(string) bool { return true }
 
-func (m model) hasDuplicate() bool {
-	all := m.list(func(r rec) bool { return r.Email != "" }, emailOf)
-	return len(slices.CompactFunc(slices.Clone(all), func(a, b rec) bool { return a.Email == b.Email })) < len(all)
+func equalTo(word string) func(string) bool { return func(other string) bool { return other == word } }
+
+func (m model) hasDuplicate(k kind) bool {
+	for _, r := range m {
+		for _, word := range k.uniqueWords(r) {
+			if len(m.list(k.uniqueWords, equalTo(word), false)) > 1 {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // allPages follows the cursors of a query, and checks the length of each page.
-func allPages(ctx context.Context, r app.Reader, q table.Query) (all []rec, _ error) {
+func (k kind) allPages(ctx context.Context, r app.Reader, q table.Query) (all []rec, _ error) {
 	for {
-		found, next, err := full.Page(ctx, r, q)
+		found, next, err := k.table.Page(ctx, r, q)
 		if err != nil {
 			return nil, err
 		}
-		if len(found) > q.Limit || next != "" && len(found) < q.Limit || q.Cursor != "" && len(found) == 0 {
+		short := next != "" && len(found) < q.Limit || q.Cursor != "" && len(found) == 0
+		if len(found) > q.Limit || short && k.table != tagged {
 			panic("a page has the wrong length")
 		}
 		if all = append(all, found...); next == "" {
@@ -80,10 +98,16 @@ const notUTF8 = "\xff"
 
 var tooLong = strings.Repeat("x", 8000)
 
-func drawCall(t *rapid.T) scriptCall {
+func (k kind) drawCall(t *rapid.T) scriptCall {
 	word := rapid.SampledFrom([]string{"a", "b", "", "a\x00", "a\x00b", "ab", "é", "\U0010ffff"})
+	text := func(t *rapid.T, label string, most int) string {
+		if k.table != tagged {
+			return word.Draw(t, label)
+		}
+		return strings.Join(rapid.SliceOfN(word, 0, most).Draw(t, label), " ")
+	}
 	record := rapid.Custom(func(t *rapid.T) rec {
-		r := rec{word.Draw(t, "ID"), word.Draw(t, "email"), word.Draw(t, "city"), rapid.IntRange(0, 9).Draw(t, "n")}
+		r := rec{word.Draw(t, "ID"), text(t, "email", 2), text(t, "city", 4), rapid.IntRange(0, 9).Draw(t, "n")}
 		switch rapid.IntRange(0, 40).Draw(t, "defect") {
 		case 21:
 			r.ID = notUTF8
@@ -104,18 +128,18 @@ func drawCall(t *rapid.T) scriptCall {
 
 // One caller makes random calls, with awkward strings, and ignores those that fail.
 func TestCallsAgainstMap(t *testing.T) {
-	txns := rapid.SliceOfN(rapid.Custom(func(t *rapid.T) scriptTxn {
-		calls := rapid.SliceOfN(rapid.Custom(drawCall), 1, 4)
-		return scriptTxn{rapid.IntRange(0, 3).Draw(t, "option"), calls.Draw(t, "calls")}
-	}), 5, 20)
 	rapid.Check(t, func(rt *rapid.T) {
-		script := txns.Draw(rt, "script")
-		cfg := sim.Config{Splits: [][]byte{emails.Key("a"), ids.Key("ab")}}
+		k := kinds[rapid.IntRange(0, 1).Draw(rt, "kind")]
+		script := rapid.SliceOfN(rapid.Custom(func(t *rapid.T) scriptTxn {
+			calls := rapid.SliceOfN(rapid.Custom(k.drawCall), 1, 4)
+			return scriptTxn{rapid.IntRange(0, 3).Draw(t, "option"), calls.Draw(t, "calls")}
+		}), 5, 20).Draw(rt, "script")
+		cfg := sim.Config{Splits: [][]byte{k.unique.Key("a"), ids.Key("ab")}}
 		for _, f := range tryOnce(t, cfg, func(w world) {
 			w.Always("exact", exact)
 			m := model{}
 			for _, s := range script {
-				m = s.run(w, m)
+				m = s.run(w, k, m)
 			}
 		}) {
 			rt.Fatalf("%v\n%s", f, f.Trace)
@@ -124,34 +148,34 @@ func TestCallsAgainstMap(t *testing.T) {
 }
 
 // run runs the transaction, and returns the model after it.
-func (s scriptTxn) run(w world, before model) model {
+func (s scriptTxn) run(w world, k kind, before model) model {
 	tx := w.begin(inOrder(), []app.TxnOption{nil, app.Pessimistic(), app.Serializable(), app.CacheTxnReads()}[s.Option])
 	m, clash := before, false // clash is set once a call has made a duplicate, which the commit may be the first to see
 	for _, c := range s.Calls {
 		next := maps.Clone(m)
-		invalid, err := c.apply(w.ctx, tx, next)
+		invalid, err := c.apply(w.ctx, k.table, tx, next)
 		if err != nil {
-			require.True(w, invalid || (clash || next.hasDuplicate()) && table.Taken(err, tuple.Space(emails)), "%v", err)
+			require.True(w, invalid || (clash || next.hasDuplicate(k)) && table.Taken(err, tuple.Space(k.unique)), "%v", err)
 		} else {
 			require.False(w, invalid)
-			m, clash = next, clash || next.hasDuplicate()
+			m, clash = next, clash || next.hasDuplicate(k)
 		}
 		if !clash {
-			c.compareReads(w, tx, m)
+			c.compareReads(w, k, tx, m)
 		}
 	}
 	if _, err := tx.Commit(w.ctx); err != nil {
-		require.True(w, clash && table.Taken(err, tuple.Space(emails)), "%v", err)
+		require.True(w, clash && table.Taken(err, tuple.Space(k.unique)), "%v", err)
 		m = before
 	}
-	require.False(w, m.hasDuplicate())
-	s.Calls[0].compareReads(w, w.snapshot(), m)
-	w.NoErr(w.check(full))
+	require.False(w, m.hasDuplicate(k))
+	s.Calls[0].compareReads(w, k, w.snapshot(), m)
+	w.NoErr(w.check(k.table))
 	return m
 }
 
 // apply makes the call on the transaction and on the model. It reports whether the call must fail.
-func (c scriptCall) apply(ctx context.Context, tx *app.Txn, m model) (invalid bool, _ error) {
+func (c scriptCall) apply(ctx context.Context, t recs, tx *app.Txn, m model) (invalid bool, _ error) {
 	records := c.Records
 	if c.Verb == "update" || c.Verb == "nested" {
 		records = records[:1]
@@ -168,59 +192,64 @@ func (c scriptCall) apply(ctx context.Context, tx *app.Txn, m model) (invalid bo
 	}
 	switch c.Verb {
 	case "put":
-		return invalid, full.Put(ctx, tx, records...)
+		return invalid, t.Put(ctx, tx, records...)
 	case "insert":
-		return invalid, full.Insert(ctx, tx, records...)
+		return invalid, t.Insert(ctx, tx, records...)
 	case "delete":
-		return invalid, full.Delete(ctx, tx, keys...)
+		return invalid, t.Delete(ctx, tx, keys...)
 	}
-	return invalid, full.Update(ctx, tx, keys[0], func(r *rec) error {
+	return invalid, t.Update(ctx, tx, keys[0], func(r *rec) error {
 		if *r = records[0]; c.Verb == "nested" {
-			return full.Put(ctx, tx, rec{ID: r.ID, City: "nested"})
+			return t.Put(ctx, tx, rec{ID: r.ID, City: "nested"})
 		}
 		return nil
 	})
 }
 
 // query returns the call's query, with the records that it must find.
-func (c scriptCall) query(m model) (table.Query, []rec) {
-	q, word := table.Query{Limit: c.Limit, Reverse: c.Reverse}, c.Word
-	var want []rec
+func (c scriptCall) query(k kind, m model) (table.Query, []rec) {
+	q, words, keep := table.Query{Limit: c.Limit, Reverse: c.Reverse}, k.sortedWords, anyWord
 	switch c.Range {
 	case 0:
-		q.Range, want = tuple.Space(ids).Range(), m.list(anyRecord, func(rec) string { return "" })
+		q.Range, words = tuple.Space(ids).Range(), idOf
 	case 1:
-		q.Range, want = cities.With(word).Range(), m.list(func(r rec) bool { return r.City == word }, cityOf)
+		q.Range, keep = k.sorted.With(c.Word).Range(), equalTo(c.Word)
 	case 2:
-		q.Range, want = cities.Range(tuple.Through(word)), m.list(func(r rec) bool { return r.City <= word }, cityOf)
+		q.Range, keep = k.sorted.Range(tuple.Through(c.Word)), func(word string) bool { return word <= c.Word }
 	case 3:
-		q.Range, want = cities.Range(tuple.After(word)), m.list(func(r rec) bool { return r.City > word }, cityOf)
+		q.Range, keep = k.sorted.Range(tuple.After(c.Word)), func(word string) bool { return word > c.Word }
 	case 4:
-		q.Range = emails.Range(tuple.Prefix(word))
-		want = m.list(func(r rec) bool { return r.Email != "" && strings.HasPrefix(r.Email, word) }, emailOf)
+		q.Range, words = k.unique.Range(tuple.Prefix(c.Word)), k.uniqueWords
+		keep = func(word string) bool { return strings.HasPrefix(word, c.Word) }
 	}
-	if q.Reverse {
-		slices.Reverse(want)
-	}
-	return q, want
+	return q, m.list(words, keep, c.Reverse)
 }
 
-func (c scriptCall) compareReads(w world, r app.Reader, m model) {
-	q, want := c.query(m)
-	got, err := allPages(w.ctx, r, q)
+func (c scriptCall) compareReads(w world, k kind, r app.Reader, m model) {
+	q, want := c.query(k, m)
+	got, err := k.allPages(w.ctx, r, q)
 	w.NoErr(err)
 	require.Equal(w, want, got)
-	for _, forged := range [][]byte{ids.Key(c.Word), cities.Key(c.Word), emails.Key(c.Word)} {
-		q.Cursor = base64.RawURLEncoding.EncodeToString(forged)
-		got, _, err = full.Page(w.ctx, r, q)
+	require.Equal(w, want[:min(len(want), q.Limit)], w.collect(k.table.Scan(w.ctx, r, q)))
+
+	forged := [][]byte{ids.Key(c.Word), k.sorted.Key(c.Word), k.unique.Key(c.Word)}
+	for _, key := range forged {
+		q.Cursor = base64.RawURLEncoding.EncodeToString(key)
+		got, _, err = k.table.Page(w.ctx, r, q)
 		w.NoErr(except(err, table.ErrCursor))
 		require.False(w, slices.ContainsFunc(got, func(r rec) bool { return !slices.Contains(want, r) }))
 	}
-	owners := m.list(func(r rec) bool { return c.Word != "" && r.Email == c.Word }, emailOf)
-	byID := m.list(func(r rec) bool { return r.ID == c.Word }, emailOf)
-	for i, want := range [][]rec{owners, byID} {
-		found, err := full.Get(w.ctx, r, [][]byte{emails.Key(c.Word), ids.Key(c.Word)}[i])
-		require.True(w, len(want) == 0 && errors.Is(err, app.ErrNotFound) || err == nil && found == want[0], "%v", err)
+
+	keys := [][]byte{ids.Key(c.Word), k.unique.Key(c.Word)}
+	batch, err := k.table.BatchGet(w.ctx, r, keys)
+	w.NoErr(err)
+	for i, words := range []func(rec) []string{idOf, k.uniqueWords} {
+		found, err := k.table.Get(w.ctx, r, keys[i])
+		if owners := m.list(words, equalTo(c.Word), false); len(owners) == 0 {
+			require.True(w, errors.Is(err, app.ErrNotFound) && batch[i] == nil, "%v", err)
+		} else {
+			require.True(w, err == nil && found == owners[0] && *batch[i] == found, "%v", err)
+		}
 	}
 }
 
@@ -228,30 +257,36 @@ func (c scriptCall) compareReads(w world, r app.Reader, m model) {
 // random order with the build's batches.
 func TestCallsDuringBuild(t *testing.T) {
 	record := rapid.Custom(func(t *rapid.T) rec {
-		id, email := rapid.SampledFrom([]string{"1", "2", "3"}), rapid.SampledFrom([]string{"x", "", "y"})
+		id, email := rapid.SampledFrom([]string{"1", "2", "3"}), rapid.SampledFrom([]string{"x", "", "y", "x y", "y z"})
 		return rec{ID: id.Draw(t, "ID"), Email: email.Draw(t, "email")}
 	})
 	call := rapid.SliceOfN(record, 1, 3)
 	rapid.Check(t, func(rt *rapid.T) {
+		index, space := declare(byEmail), emails
+		if rapid.Bool().Draw(rt, "several keys") {
+			index, space = declare(byAlias), aliases
+		}
+		repair := rapid.Bool().Draw(rt, "repair")
 		outdated, stored := record.Draw(rt, "indexed earlier"), call.Draw(rt, "stored")
 		txns := rapid.SliceOfN(rapid.SliceOfN(call, 1, 3), 1, 4).Draw(rt, "transactions")
 		steps := rapid.SliceOfN(rapid.SampledFrom([]string{"begin", "batch", "commit"}), 4, 12).Draw(rt, "steps")
 		for _, f := range tryOnce(t, sim.Config{}, func(w world) {
-			w.given(withEmail, outdated)
+			w.given(index, outdated)
 			w.NoErr(bare.DropUndeclared(w.ctx, w.db))
 			w.do(put(bare, stored...))
-			w.pastWait(withEmail, emails, tuple.Space(emails).Key())
+			w.pastWait(index, space, tuple.Space(space).Key())
 			var open []*app.Txn
 			for i, step := range append(steps, "commit", "commit") {
 				switch {
 				case step == "begin":
 					open = append(open, w.begin(inOrder()))
 					for _, records := range txns[i%len(txns)] {
-						w.NoErr(except(withEmail.Put(w.ctx, open[len(open)-1], records...), app.ErrKeyExists))
+						w.NoErr(except(index.Put(w.ctx, open[len(open)-1], records...), app.ErrKeyExists))
 					}
 				case step == "batch":
 					ctx, cancel := context.WithCancel(w.ctx)
-					err := withEmail.Build(ctx, w.db, table.BuildOptions{OnProgress: func(table.Progress) { cancel() }})
+					opts := table.BuildOptions{Repair: repair && i%3 == 0, OnProgress: func(table.Progress) { cancel() }}
+					err := index.Build(ctx, w.db, opts)
 					cancel()
 					w.NoErr(except(err, app.ErrCancelled, app.ErrKeyExists))
 				case len(open) > 0:
@@ -259,7 +294,7 @@ func TestCallsDuringBuild(t *testing.T) {
 					open = open[1:]
 				}
 			}
-			w.NoErr(except(w.build(withEmail), app.ErrKeyExists))
+			w.NoErr(except(w.build(index), app.ErrKeyExists))
 		}) {
 			rt.Fatalf("%v\n%s", f, f.Trace)
 		}

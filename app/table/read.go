@@ -2,9 +2,11 @@ package table
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/base64"
 	"fmt"
+	"iter"
 	"math"
 	"slices"
 
@@ -16,7 +18,8 @@ import (
 // round trip, or of a unique index, which takes two. Any other key causes [app.ErrMisuse].
 //
 // A read through an index fails with [ErrNotReady] unless the index is ready, and with [ErrCorrupt] if an entry that it
-// finds does not match its record.
+// finds does not match its record. A snapshot with [app.ReadCommitted] can see such an entry in an intact table, and
+// gets [app.ErrMisuse] instead.
 func (t *Table[R]) Get(ctx context.Context, r app.Reader, key []byte) (none R, _ error) {
 	if err := t.checkCall(ctx, "reader", r == nil); err != nil {
 		return none, err
@@ -28,38 +31,87 @@ func (t *Table[R]) Get(ctx context.Context, r app.Reader, key []byte) (none R, _
 		}
 		return t.load(key, value)
 	}
-	for _, ix := range t.indexes {
-		if ix.unique && ix.has(key) {
-			return t.getUnique(ctx, r, ix, key)
-		}
-	}
-	return none, misuse("key", "it belongs neither to %s nor to a unique index of that table; "+
-		"read a sorted index with Page", t.records.name)
-}
-
-func (t *Table[R]) getUnique(ctx context.Context, r app.Reader, ix Index[R], key []byte) (none R, _ error) {
-	pairs, err := t.readReady(ctx, r, ix, key)
+	records, err := t.BatchGet(ctx, r, [][]byte{key})
 	if err != nil {
 		return none, err
 	}
-	entry := app.KV{Key: key}
-	if entry.Value, err = pairs.Get(key); err != nil {
-		return none, err
+	if records[0] == nil {
+		return none, app.ErrNotFound
 	}
-	if pairs, err = r.BatchGet(ctx, t.targets(entry)); err != nil {
-		return none, err
-	}
-	record, _, err := t.follow(ix, entry, pairs)
-	return record, err
+	return *records[0], nil
 }
 
-// Query selects a page of records.
+// BatchGet is like [Table.Get] for several keys, and takes no more round trips. Keys of the table and of its unique
+// indexes can be mixed. The result has one element for each key, in the order of the keys. An element is nil if the
+// record does not exist.
+func (t *Table[R]) BatchGet(ctx context.Context, r app.Reader, keys [][]byte) ([]*R, error) {
+	if err := t.checkCall(ctx, "reader", r == nil); err != nil {
+		return nil, err
+	}
+	through := make([]Index[R], len(keys))
+	for i, key := range keys {
+		through[i] = t.indexOf(key)
+		if !through[i].unique || !through[i].has(key) {
+			return nil, misuse("key", "it belongs neither to %s nor to a unique index of that table; "+
+				"read a sorted index with Page", t.records.name)
+		}
+	}
+	found, err := t.readReady(ctx, r, keys, through...)
+	if err != nil {
+		return nil, err
+	}
+	isNoEntry := func(kv app.KV) bool { return !t.isSecondary(t.indexOf(kv.Key)) }
+	var targets app.Pairs
+	if entries := slices.DeleteFunc(slices.Clone(found), isNoEntry); len(entries) > 0 {
+		if targets, err = r.BatchGet(ctx, t.targets(entries...)); err != nil {
+			return nil, err
+		}
+	}
+	records := make([]*R, len(keys))
+	for i, key := range keys {
+		if value := valueOf(found, key); value != nil {
+			record, _, err := t.follow(r, through[i], app.KV{Key: key, Value: value}, targets)
+			if err != nil {
+				return nil, err
+			}
+			records[i] = &record
+		}
+	}
+	return records, nil
+}
+
+// Decode returns the record before and after a change that a watch has reported. before is nil if the record is new,
+// and always with [app.WithoutPrevious]. after is nil if the record was deleted. Both are nil if the change's key is no
+// record of the table, such as the catalog or an index entry. A value that cannot be decoded causes [ErrCorrupt].
+func (t *Table[R]) Decode(c app.Change) (before, after *R, err error) {
+	if t.isZero() {
+		return nil, nil, zeroTable()
+	}
+	if !t.records.has(c.Key) {
+		return nil, nil, nil
+	}
+	if len(c.Previous) > 0 {
+		before = new(R)
+		if *before, err = t.load(c.Key, c.Previous); err != nil {
+			return nil, nil, err
+		}
+	}
+	if !c.Deleted {
+		after = new(R)
+		if *after, err = t.load(c.Key, c.Value); err != nil {
+			return nil, nil, err
+		}
+	}
+	return before, after, nil
+}
+
+// Query selects records, for [Table.Page] and [Table.Scan].
 type Query struct {
 	// Range is a range of the table's space, or of the space of one index. The records have the order of its keys.
 	Range app.KeyRange
 	// Reverse reads the range from its end to its start.
 	Reverse bool
-	// Limit is the maximum number of records in the page. It must be positive.
+	// Limit is the maximum number of records that the call returns. Page needs a positive one. For Scan, 0 means all.
 	Limit int
 	// Cursor is empty for the first page, and otherwise the cursor that [Table.Page] has returned with the previous page.
 	// It only narrows Range, so it may come from an untrusted caller.
@@ -89,14 +141,14 @@ func (t *Table[R]) Page(ctx context.Context, r app.Reader, q Query) (records []R
 		next = base64.RawURLEncoding.EncodeToString(found[q.Limit-1].Key)
 	}
 	var targets app.Pairs
-	if ix.name != t.records.name {
-		if targets, err = t.readReady(ctx, r, ix, t.targets(found...)...); err != nil {
+	if t.isSecondary(ix) {
+		if targets, err = t.readReady(ctx, r, t.targets(found...), ix); err != nil {
 			return nil, "", err
 		}
 	}
 	records = make([]R, 0, len(found))
 	for _, kv := range found {
-		record, entries, err := t.follow(ix, kv, targets)
+		record, entries, err := t.follow(r, ix, kv, targets)
 		if err != nil {
 			return nil, "", err
 		}
@@ -115,15 +167,54 @@ func (q Query) precedes(a, b []byte) bool {
 	return q.Range.Contains(a) && bytes.Compare(a, b) < 0
 }
 
+// scanPage is the largest page that Scan reads. With the pair that a page reads ahead, it fills one request of a scan.
+const scanPage = 255
+
+// Scan returns a sequence of the records of a query. It reads page by page as the loop advances, and can fail like
+// [Table.Page]. An error is the last item of the sequence.
+//
+// In a transaction, only later pages show the writes of the loop's body. A record that the body moves ahead in the
+// range can therefore appear again.
+func (t *Table[R]) Scan(ctx context.Context, r app.Reader, q Query) iter.Seq2[R, error] {
+	return func(yield func(R, error) bool) {
+		page, left := q, cmp.Or(q.Limit, math.MaxInt)
+		page.Limit = min(left, scanPage)
+		for {
+			records, next, err := t.Page(ctx, r, page)
+			if err != nil {
+				yield(*new(R), err)
+				return
+			}
+			for _, record := range records {
+				left--
+				if !yield(record, nil) || left == 0 {
+					return
+				}
+			}
+			if next == "" {
+				return
+			}
+			page.Cursor, page.Limit = next, scanPage // a small limit would be slow among the keys of one record
+		}
+	}
+}
+
+// indexOf returns the index whose space has the key, or else the primary index.
+func (t *Table[R]) indexOf(key []byte) Index[R] {
+	for _, ix := range t.indexes {
+		if ix.space.Range().Contains(key) {
+			return ix
+		}
+	}
+	return t.records
+}
+
+func (t *Table[R]) isSecondary(ix Index[R]) bool { return ix.name != t.records.name }
+
 // plan returns the index that a query selects, which can be the primary index, and the options of its scan. The scan
 // reads one pair more than the page has, which shows whether another page follows.
 func (t *Table[R]) plan(q Query) (Index[R], []app.ScanOption, error) {
-	ix := t.records
-	for _, other := range t.indexes {
-		if other.space.Range().Contains(q.Range.Start) {
-			ix = other
-		}
-	}
+	ix := t.indexOf(q.Range.Start)
 	all := ix.space.Range()
 	cursor, err := base64.RawURLEncoding.Strict().DecodeString(q.Cursor)
 	switch {
@@ -141,13 +232,21 @@ func (t *Table[R]) plan(q Query) (Index[R], []app.ScanOption, error) {
 	return ix, append(opts, app.After(cursor)), nil
 }
 
-// readReady reads keys, and fails unless the index is ready in the same snapshot.
-func (t *Table[R]) readReady(ctx context.Context, r app.Reader, ix Index[R], keys ...[]byte) (app.Pairs, error) {
-	c, pairs, err := t.readCatalog(ctx, r, keys...)
-	if err == nil && ix.stateIn(c) != tableformat.Ready {
-		return nil, ix.notReady()
+// readReady reads keys, and fails unless the indexes are ready in the same snapshot. The primary index always is.
+func (t *Table[R]) readReady(ctx context.Context, r app.Reader, keys [][]byte, indexes ...Index[R]) (app.Pairs, error) {
+	if !slices.ContainsFunc(indexes, t.isSecondary) {
+		return r.BatchGet(ctx, keys)
 	}
-	return pairs, err
+	c, pairs, err := t.readCatalog(ctx, r, keys...)
+	if err != nil {
+		return nil, err
+	}
+	for _, ix := range indexes {
+		if t.isSecondary(ix) && ix.stateIn(c) != tableformat.Ready {
+			return nil, ix.notReady()
+		}
+	}
+	return pairs, nil
 }
 
 // targets returns the keys of the records to which entries lead. It omits values that are no keys of the table.
@@ -162,14 +261,14 @@ func (t *Table[R]) targets(entries ...app.KV) (keys [][]byte) {
 
 // follow returns the record of a pair that was read from an index, which can be the primary index. For an entry, it
 // also returns all entries of that record, and fails unless the record is among targets and has this entry.
-func (t *Table[R]) follow(ix Index[R], kv app.KV, targets app.Pairs) (none R, _ entrySet, _ error) {
-	if ix.name == t.records.name {
+func (t *Table[R]) follow(r app.Reader, ix Index[R], kv app.KV, targets app.Pairs) (none R, _ entrySet, _ error) {
+	if !t.isSecondary(ix) {
 		record, err := t.load(kv.Key, kv.Value)
 		return record, nil, err
 	}
 	record, entries, err := t.target(ix, kv, targets)
 	if err == nil && !entries.has(kv.Key) {
-		return none, nil, ix.corrupt(kv.Key)
+		return none, nil, ix.mismatch(r, kv.Key)
 	}
 	return record, entries, err
 }

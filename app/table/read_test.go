@@ -1,14 +1,18 @@
 package table_test
 
 import (
+	"context"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/table"
 	"github.com/tikvx/tikvx/app/tuple"
@@ -39,6 +43,7 @@ func TestBadReads(t *testing.T) {
 		}
 		for _, key := range [][]byte{nil, catalogKey, cities.Key("a"), emails.Key("x"), tuple.Space(ids).Range().End} {
 			require.ErrorIs(w, errorOf(withCity.Get(w.ctx, s, key)), app.ErrMisuse)
+			require.ErrorIs(w, errorOf(withCity.BatchGet(w.ctx, s, [][]byte{ids.Key("1"), key})), app.ErrMisuse)
 		}
 		require.EqualError(w, errorOf(full.Get(w.ctx, s, emails.Key("x"))), `tikvx: table: index not ready: ("email") `+
 			"has not been built, or was dropped; call Build, and let it finish")
@@ -108,4 +113,103 @@ func TestUndecodableRecord(t *testing.T) {
 		w.do(bypass(ids.Key("1"), "")) // as the error advises
 		w.NoErr(errors.Join(w.repair(withCity), w.check(withCity)))
 	})
+}
+
+// Only the primary key of a commit is committed, which is an entry.
+func TestReadCommittedReportsNoCorruption(t *testing.T) {
+	runOn(t, sim.Config{Splits: [][]byte{catalogKey}}, func(w world) {
+		w.do(put(withEmail, rec{ID: "1", Email: "x"}, rec{ID: "2", Email: "z"}))
+		time.Sleep(time.Second)
+		w.Script("delay by=5ms verb=Commit times=100")
+		w.do(put(withEmail, rec{ID: "1", Email: "y"}))
+		weak := w.snapshot().With(app.ReadCommitted())
+		_, _, err := withEmail.Page(w.ctx, weak, table.Query{Range: emails.Range(), Limit: 9})
+		for _, err := range []error{err, errorOf(withEmail.Get(w.ctx, weak, emails.Key("y"))), withEmail.Check(w.ctx, weak)} {
+			require.ErrorIs(w, err, app.ErrMisuse)
+			require.NotErrorIs(w, err, table.ErrCorrupt)
+			require.ErrorContains(w, err, `("email") does not match the records in a ReadCommitted snapshot`)
+		}
+
+		// Reads that meet no mismatch succeed.
+		w.NoErr(errorOf(withEmail.Get(w.ctx, weak, emails.Key("z"))))
+		time.Sleep(time.Second)
+		require.Len(w, w.collect(withEmail.Scan(w.ctx, weak, table.Query{Range: emails.Range()})), 2)
+		w.NoErr(withEmail.Check(w.ctx, weak))
+	})
+}
+
+func TestScanReadsPageByPage(t *testing.T) {
+	run(t, func(w world) {
+		w.fill(withCity, 300)
+		s, all, requests := w.snapshot(), table.Query{Range: cities.Range()}, 0
+		for limit, want := range map[int]int{0: 300, 260: 260, 301: 300} {
+			require.Len(w, w.collect(withCity.Scan(w.ctx, s, table.Query{Range: all.Range, Limit: limit})), want)
+		}
+		w.onRequests(func(*sim.Exchange) { requests++ })
+		for range withCity.Scan(w.ctx, s, all) {
+			break
+		}
+		require.Equal(w, 2, requests)
+
+		_, next, err := withCity.Page(w.ctx, s, table.Query{Range: all.Range, Limit: 299})
+		w.NoErr(err)
+		rest := withCity.Scan(w.ctx, s, table.Query{Range: all.Range, Cursor: next})
+		for range 2 { // each loop starts again
+			require.Equal(w, []rec{{ID: "000299", City: "a"}}, w.collect(rest))
+		}
+
+		var errs []error
+		for _, err := range withCity.Scan(w.ctx, s, table.Query{Range: all.Range, Limit: -1}) {
+			errs = append(errs, err)
+		}
+		require.Len(w, errs, 1)
+		require.ErrorIs(w, errs[0], app.ErrMisuse)
+	})
+}
+
+func TestBatchGetKeepsTheOrderOfItsKeys(t *testing.T) {
+	run(t, func(w world) {
+		one, two := rec{ID: "1", Email: "x y"}, rec{ID: "2"}
+		w.do(put(tagged, one, two))
+		keys := [][]byte{ids.Key("2"), aliases.Key("z"), aliases.Key("y"), ids.Key("3"), ids.Key("1"), ids.Key("2")}
+		found, err := tagged.BatchGet(w.ctx, w.snapshot(), keys)
+		w.NoErr(err)
+		require.Equal(w, []*rec{&two, nil, &one, nil, &one, &two}, found)
+
+		w.NoErr(bare.DropUndeclared(w.ctx, w.db))
+		require.ErrorIs(w, errorOf(tagged.BatchGet(w.ctx, w.snapshot(), keys)), table.ErrNotReady)
+		w.NoErr(errorOf(tagged.BatchGet(w.ctx, w.snapshot(), keys[:1])))
+	})
+}
+
+// The watch also reports the catalog and the entries.
+func TestDecodeReturnsOnlyRecords(t *testing.T) {
+	run(t, func(w world) {
+		since := w.snapshot().TS()
+		w.do(put(full, rec{ID: "1", City: "a"}), put(full, rec{ID: "1", City: "b"}), del(full, "1"))
+		ctx, cancel := context.WithTimeout(w.ctx, time.Minute)
+		defer cancel()
+		var seen []string
+		for batch, err := range w.db.Watch(ctx, app.KeyRange{Start: []byte{2}, End: []byte{3}}, since) {
+			w.NoErr(err)
+			for _, c := range batch.Changes {
+				before, after, err := full.Decode(c)
+				w.NoErr(err)
+				if before != nil || after != nil {
+					seen = append(seen, fmt.Sprint(before, after))
+				}
+			}
+			if len(seen) >= 3 {
+				break
+			}
+		}
+		require.Equal(w, []string{"<nil> &{1  a 0}", "&{1  a 0} &{1  b 0}", "&{1  b 0} <nil>"}, seen)
+	})
+	for _, c := range []app.Change{{Value: []byte("?")}, {Previous: []byte("?"), Deleted: true}} {
+		c.Key = ids.Key("1")
+		_, _, err := full.Decode(c)
+		require.ErrorIs(t, err, table.ErrCorrupt)
+	}
+	_, _, err := recs(nil).Decode(app.Change{})
+	require.ErrorIs(t, err, app.ErrMisuse)
 }

@@ -222,8 +222,33 @@ func TestSearchPassingDuplicate(t *testing.T) {
 	})
 }
 
-// A pessimistic writer calls Advance after it has written a record, the catalog, or the entry of a duplicate.
+// A pessimistic writer calls Advance after its write.
 func TestSearchAdvance(t *testing.T) {
+	searchAdvance(t, func(w world, own txnFunc) { w.writer("read committed", inOrder(own, advance), app.Pessimistic()) })
+}
+
+// The writer becomes pessimistic only after its write. It may then lock its record, but not the catalog or an entry.
+func TestSearchLateAdvance(t *testing.T) {
+	searchAdvance(t, func(w world, own txnFunc) {
+		tx := w.begin(inOrder(own, becomePessimistic))
+		var records [][]byte
+		for write, err := range tx.Writes(app.Within(ids.Range())) {
+			w.NoErr(err)
+			records = append(records, write.Key)
+		}
+		records = records[:w.Choose(2)]
+		w.Go("read committed", func(ctx context.Context) error {
+			if _, err := tx.Lock(ctx, records); err != nil {
+				return errors.Join(expected(err), tx.Rollback(ctx))
+			}
+			w.NoErr(except(advance(ctx, tx), app.ErrMisuse))
+			return expected(errorOf(tx.Commit(ctx)))
+		})
+	})
+}
+
+// searchAdvance lets start run a write of a record, of the catalog, or of a duplicate's entry, against a rival.
+func searchAdvance(t *testing.T, start func(w world, own txnFunc)) {
 	search(t, sim.Bounds{}, func(w world) {
 		var own, rival txnFunc
 		switch w.Choose(3) {
@@ -238,9 +263,63 @@ func TestSearchAdvance(t *testing.T) {
 			own, rival = del(withEmail, "2"), del(withEmail, "1")
 		}
 		w.committer("rival", w.begin(rival))
-		w.writer("read committed", inOrder(own, advance), app.Pessimistic())
+		start(w, own)
 		w.Wait()
 		w.NoErr(except(w.build(withEmail), app.ErrKeyExists))
+	})
+}
+
+// The record has the tags a and b, of which a writer keeps none or one.
+func TestSearchTagsBesideBuild(t *testing.T) {
+	withTags := declare(byTag)
+	search(t, sim.Bounds{}, func(w world) {
+		w.given(bare, rec{ID: "1", City: "a b"})
+		w.pastWait(withTags, tags, catalogKey)
+		w.quickWriter("new", w.anyChange(withTags, "b c"))
+		w.builder("builder", withTags)
+		w.Wait()
+		w.requireReady("tag")
+	})
+}
+
+// A write that has bypassed the package has replaced one of two tags.
+func TestSearchTagsBesideRepair(t *testing.T) {
+	withTags := declare(byTag)
+	search(t, sim.Bounds{}, func(w world) {
+		w.do(put(withTags, rec{ID: "1", City: "a b"}), bypass(ids.Key("1"), `{"ID":"1","City":"b c"}`))
+		w.quickWriter("new", put(withTags, rec{ID: "1", City: []string{"a c", "c d"}[w.Choose(2)]}))
+		w.Go("repair", func(context.Context) error { return w.repair(withTags) })
+		w.Wait()
+		w.requireReady("tag")
+	})
+}
+
+// Two records share their second alias. The build has given its entry to the first, and the second gives it up.
+func TestSearchAliasesBesideBuild(t *testing.T) {
+	withAliases := declare(byAlias)
+	search(t, sim.Bounds{}, func(w world) {
+		w.given(bare, rec{ID: "1", Email: "x"}, rec{ID: "2", Email: "a x y"})
+		w.pastWait(withAliases, aliases, ids.Key("1"))
+		w.do(bypass(aliases.Key("x"), string(ids.Key("1"))))
+		w.quickWriter("new", put(withAliases, rec{ID: "2", Email: []string{"y z", "x z"}[w.Choose(2)]}))
+		w.builder("builder", withAliases)
+		w.Wait()
+		w.NoErr(except(w.build(withAliases), app.ErrKeyExists))
+	})
+}
+
+// While a new writer adds a record, the index is dropped, an old writer changes an alias, and it is built again.
+func TestSearchAliasesBesideDrop(t *testing.T) {
+	withAliases := declare(byAlias)
+	search(t, someOrders(), func(w world) {
+		w.given(withAliases, rec{ID: "1", Email: "x y"})
+		w.quickWriter("new", put(withAliases, rec{ID: "2", Email: "v w"}))
+		w.Go("operator", func(ctx context.Context) error {
+			return errors.Join(bare.DropUndeclared(ctx, w.db),
+				w.try(put(bare, rec{ID: "1", Email: "y z"})), w.buildQuickly(ctx, w.db, withAliases))
+		})
+		w.Wait()
+		w.requireReady("alias")
 	})
 }
 

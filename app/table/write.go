@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/internal/tableformat"
@@ -17,7 +16,11 @@ import (
 // These rules apply to Put, Insert, Update and Delete:
 //   - A call that fails has written nothing, and the transaction can continue.
 //   - The transaction must commit within a minute of its start ([app.CommitWithin]), and cannot be [app.Pipelined].
-//   - In an [app.Pessimistic] transaction, the call locks its records.
+//   - In an [app.Pessimistic] transaction, the call locks its records, and the unique keys that they give up. Once the
+//     transaction has made a call or a read, a record that another transaction changes causes [app.ErrConflict]. To
+//     avoid these retries, first lock all records with one [app.Txn.Lock].
+//   - The call must not run concurrently with another call of the transaction, or it fails with
+//     [app.ErrConcurrentUse].
 //   - A program that does not declare all indexes of the stored table gets [ErrOutdated].
 //   - A record whose keys change when it is encoded and decoded causes [app.ErrMisuse]. JSON, for example, omits
 //     unexported fields, and replaces text that is not UTF-8.
@@ -62,7 +65,7 @@ func (t *Table[R]) Delete(ctx context.Context, tx *app.Txn, keys ...[]byte) erro
 }
 
 func (t *Table[R]) keysOf(records []R) (keys [][]byte) {
-	for i := 0; i < len(records) && t != nil && t.key != nil; i++ { // write rejects the zero Table
+	for i := 0; i < len(records) && !t.isZero(); i++ { // write rejects the zero Table
 		keys = append(keys, t.key(records[i]))
 	}
 	return keys
@@ -92,7 +95,7 @@ func (t *Table[R]) write(ctx context.Context, tx *app.Txn, keys [][]byte, next s
 	if err != nil {
 		return err
 	}
-	return atomically(ctx, tx, func() error {
+	return app.Access{}.Atomically(tx, func() error {
 		if err := t.admit(ctx, tx, c); err != nil {
 			return err
 		}
@@ -100,10 +103,10 @@ func (t *Table[R]) write(ctx context.Context, tx *app.Txn, keys [][]byte, next s
 			return err
 		}
 		moves, err := t.writeRecords(tx, c, keys, old, next)
-		for i := 0; i < len(t.indexes) && err == nil; i++ {
-			err = t.writeEntries(ctx, tx, c, i, moves)
+		if err != nil {
+			return err
 		}
-		return err
+		return t.writeEntries(ctx, tx, c, moves)
 	})
 }
 
@@ -203,19 +206,40 @@ func (t *Table[R]) store(tx *app.Txn, key []byte, record *R) ([]entrySet, error)
 	return entries, tx.Put(key, value)
 }
 
-// writeEntries updates the i-th index, if it is listed. It removes all old entries before it adds the new ones, so that
-// the records of one call can swap unique keys.
-func (t *Table[R]) writeEntries(ctx context.Context, tx *app.Txn, c *catalog, i int, moves []*move) error {
-	ix := t.indexes[i]
-	if ix.stateIn(c) == "" {
-		return nil
+// writeEntries updates the listed indexes.
+func (t *Table[R]) writeEntries(ctx context.Context, tx *app.Txn, c *catalog, moves []*move) error {
+	removed, added := make([][]app.KV, len(t.indexes)), make([][]app.KV, len(t.indexes))
+	var freed [][]byte
+	for i, ix := range t.indexes {
+		if ix.stateIn(c) == "" {
+			continue
+		}
+		for _, m := range moves {
+			removed[i] = m.from[i].appendOnly(removed[i], m.key, m.to[i])
+			added[i] = m.to[i].appendOnly(added[i], m.key, m.from[i])
+		}
+		if ix.unique {
+			freed = append(freed, keysIn(removed[i])...)
+		}
 	}
-	var removed, added []app.KV
-	for _, m := range moves {
-		removed = m.from[i].appendOnly(removed, m.key, m.to[i])
-		added = m.to[i].appendOnly(added, m.key, m.from[i])
+	// A transaction that wants one of the freed keys must wait for this one. Otherwise even its rejected insertion would
+	// abort this transaction. With ReturnValues, an earlier rejected insertion is no conflict either.
+	if tx.IsPessimistic() && len(freed) > 0 {
+		if _, err := tx.Lock(ctx, freed, app.ReturnValues()); err != nil {
+			return err
+		}
 	}
-	var err error
+	for i, ix := range t.indexes {
+		if err := ix.replaceEntries(ctx, tx, c, removed[i], added[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// replaceEntries removes all old entries before it adds the new ones, so that the records of one call can swap unique
+// keys.
+func (ix Index[R]) replaceEntries(ctx context.Context, tx *app.Txn, c *catalog, removed, added []app.KV) (err error) {
 	if ix.unique && ix.stateIn(c) == tableformat.Building && len(removed) > 0 {
 		if removed, err = keepOthersEntries(ctx, tx, removed); err != nil {
 			return err
@@ -231,14 +255,18 @@ func (t *Table[R]) writeEntries(ctx context.Context, tx *app.Txn, c *catalog, i 
 // keepOthersEntries returns those of the entries that are missing, or lead to the given records. Until a unique index
 // is ready, an entry can belong to another record with the same key. Such an entry is written back unchanged, so that
 // the transaction conflicts with a batch that gives it to the old record.
-func keepOthersEntries(ctx context.Context, tx *app.Txn, entries []app.KV) (own []app.KV, _ error) {
+func keepOthersEntries(ctx context.Context, tx *app.Txn, entries []app.KV) (own []app.KV, err error) {
 	keys := keysIn(entries)
-	// An optimistic commit does not write a key that the transaction has inserted and then deleted, unless it is locked.
-	written := slices.ContainsFunc(keys, func(key []byte) bool { _, err := tx.Written(key); return err == nil })
-	if written || tx.IsPessimistic() {
-		if _, err := tx.Lock(ctx, keys); err != nil {
-			return nil, err
-		}
+	isWritten := func(key []byte) bool { _, err := tx.Written(key); return err == nil }
+	switch {
+	case tx.IsPessimistic(): // writeEntries has locked the keys
+	case slices.ContainsFunc(keys, isWritten): // the commit writes a key that was inserted and deleted only if it is locked
+		_, err = tx.Lock(ctx, keys)
+	default:
+		err = app.Access{}.LockBeforeAdvance(tx, keys)
+	}
+	if err != nil {
+		return nil, err
 	}
 	stored, err := tx.BatchGet(ctx, keys)
 	for i := 0; i < len(entries) && err == nil; i++ {
@@ -262,12 +290,15 @@ func deleteEntries(tx *app.Txn, entries []app.KV) error {
 
 func (ix Index[R]) addEntries(tx *app.Txn, entries []app.KV) error {
 	add := tx.Put
-	if ix.unique {
+	if ix.unique && len(entries) > 0 {
 		add = tx.Insert
+		if err := (app.Access{}).ExplainDuplicates(tx, ix.prefix, ix.duplicateText()); err != nil {
+			return err
+		}
 	}
 	for _, entry := range entries {
 		if err := add(entry.Key, entry.Value); errors.Is(err, app.ErrKeyExists) {
-			e := newError(app.ErrKeyExists, entry.Key, "two records have the same key in the unique index %s", ix.name)
+			e := newError(app.ErrKeyExists, entry.Key, "%s", ix.duplicateText())
 			e.Value = bytes.Clone(entry.Value)
 			return e
 		} else if err != nil {
@@ -285,26 +316,12 @@ func keysIn(pairs []app.KV) (keys [][]byte) {
 }
 
 // lock protects keys that are read and then written. In a pessimistic transaction, [app.Txn.Advance] would otherwise
-// end their protection. An optimistic commit checks all written keys for conflicts anyway.
-func lock(ctx context.Context, tx *app.Txn, keys ...[]byte) (err error) {
-	if tx.IsPessimistic() {
-		_, err = tx.Lock(ctx, keys)
+// end their protection. An optimistic commit checks all written keys for conflicts, but the transaction can still
+// become pessimistic.
+func lock(ctx context.Context, tx *app.Txn, keys ...[]byte) error {
+	if !tx.IsPessimistic() {
+		return app.Access{}.LockBeforeAdvance(tx, keys)
 	}
+	_, err := tx.Lock(ctx, keys)
 	return err
-}
-
-// atomically undoes the writes of f if it fails or panics.
-func atomically(ctx context.Context, tx *app.Txn, f func() error) error {
-	s, succeeded := tx.Savepoint(), false
-	defer func() {
-		// Other errors than a concurrent read mean that the transaction can no longer commit.
-		for !succeeded && errors.Is(s.Rollback(), app.ErrConcurrentUse) && ctx.Err() == nil {
-			time.Sleep(time.Millisecond)
-		}
-	}()
-	if err := f(); err != nil {
-		return err
-	}
-	succeeded = true
-	return s.Release()
 }

@@ -1,0 +1,111 @@
+package app
+
+import (
+	"bytes"
+	"errors"
+
+	"github.com/tikvx/tikvx/core/buffer"
+	"github.com/tikvx/tikvx/core/pessimistic"
+)
+
+// tableWrites is what package table has declared about a transaction's writes. It is accessed only inside the
+// transaction's guard, by writers.
+type tableWrites struct {
+	// unlocked lists the keys of [Access.LockBeforeAdvance].
+	unlocked [][]byte
+	// duplicateTexts maps each prefix of [Access.ExplainDuplicates] to its text.
+	duplicateTexts map[string]string
+}
+
+// changeTables calls change inside the guard.
+func (t *Txn) changeTables(change func(*tableWrites)) error {
+	if err := t.enterWrite("table"); err != nil {
+		return err
+	}
+	defer t.guard.leaveWrite()
+	if t.tables == nil {
+		t.tables = new(tableWrites)
+	}
+	change(t.tables)
+	return nil
+}
+
+// LockBeforeAdvance declares that an optimistic transaction reads keys in order to write them. If it becomes
+// pessimistic, [Txn.Advance] fails while one of these keys is written and not locked.
+func (Access) LockBeforeAdvance(t *Txn, keys [][]byte) error {
+	return t.changeTables(func(w *tableWrites) {
+		for _, key := range keys {
+			w.unlocked = append(w.unlocked, bytes.Clone(key))
+		}
+	})
+}
+
+// checkTableLocks fails if an advance of the read timestamp would let a table's write overwrite a version that it has
+// not read. The entries of that version would then stay in the indexes. The caller has entered the guard as a writer.
+func (t *Txn) checkTableLocks(op string) error {
+	if t.tables == nil {
+		return nil
+	}
+	for _, key := range t.tables.unlocked {
+		_, written := t.buffer.Entry(key)
+		if written && !withSession(&t.locks, func(s *pessimistic.Session) bool { return s.Granted(key) }) {
+			e := misuse(op, "transaction", "it wrote to a table before it became pessimistic, so Error.Key is not "+
+				"locked and an index could become wrong; set Pessimistic before the first write to a table")
+			e.Key = bytes.Clone(key)
+			return e
+		}
+	}
+	return nil
+}
+
+// ExplainDuplicates sets the text of each [ErrKeyExists] that a store reports for a key of the transaction with the
+// given prefix. Of several such prefixes the longest counts.
+func (Access) ExplainDuplicates(t *Txn, prefix []byte, text string) error {
+	return t.changeTables(func(w *tableWrites) {
+		if w.duplicateTexts == nil {
+			w.duplicateTexts = map[string]string{}
+		}
+		w.duplicateTexts[string(prefix)] = text
+	})
+}
+
+// describeDuplicate adds the inserted value to an [ErrKeyExists], and the text of [Access.ExplainDuplicates].
+func (t *Txn) describeDuplicate(e *Error) {
+	e.setInsertedValue(&t.buffer)
+	if e.Code != ErrKeyExists || t.tables == nil {
+		return
+	}
+	for n := range len(e.Key) {
+		if text, found := t.tables.duplicateTexts[string(e.Key[:n])]; found {
+			e.Text = text
+		}
+	}
+}
+
+// Atomically calls f, and undoes its writes if it fails or panics. If a concurrent call prevents the undo, Atomically
+// still returns at once. The writes are then undone when that call ends, and no other call can see or commit them.
+func (Access) Atomically(t *Txn, f func() error) error {
+	s := t.Savepoint()
+	if s.err != nil {
+		return s.err
+	}
+	succeeded := false
+	defer func() {
+		if succeeded {
+			_ = s.Release() // releasing is optional
+		} else if errors.Is(s.Rollback(), ErrConcurrentUse) { // after other errors, the transaction cannot commit
+			s.rollbackWhenIdle()
+		}
+	}()
+	err := f()
+	succeeded = err == nil
+	return err
+}
+
+func (s Savepoint) rollbackWhenIdle() {
+	s.txn.guard.whenIdle(func() {
+		if s.changeBuffers((*buffer.Buffer).RollbackTo) == buffer.Accepted {
+			s.txn.rejected.Store(s.rejected)
+		}
+	})
+}
