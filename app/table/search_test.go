@@ -275,7 +275,7 @@ func TestSearchTagsBesideBuild(t *testing.T) {
 	search(t, sim.Bounds{}, func(w world) {
 		w.given(bare, rec{ID: "1", City: "a b"})
 		w.pastWait(withTags, tags, catalogKey)
-		w.quickWriter("new", w.anyChange(withTags, "b c"))
+		w.quickWriter("new", w.anyChange(withTags, "a c"))
 		w.builder("builder", withTags)
 		w.Wait()
 		w.requireReady("tag")
