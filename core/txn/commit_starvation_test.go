@@ -3,6 +3,7 @@ package txn
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -45,5 +46,25 @@ func TestOnlyAWaitingCallerRestartsAStarvedCommit(t *testing.T) {
 		require.Equal(t, c.state, r.c.state, name)
 		require.Equal(t, c.starved, r.c.Outcome().Starved, name)
 		smtest.Contract(t, r.c)
+	}
+}
+
+// Three rounds take 50 ms each, but for one that stalls for most of the time until the deadline.
+func TestOneStallDoesNotAbortAPushedCommit(t *testing.T) {
+	for stalled := 1; stalled < starvingPushes; stalled++ {
+		p := params(view(t, "put a 1"))
+		p.Deadline = p.Began.Add(10 * time.Second)
+		r := newCommitRunner(p)
+		r.Play("start")
+		r.Play("prewritten #1")
+		for i := range starvingPushes {
+			r.Play(fmt.Sprintf("present #%d T%d", 3+2*i, 1010+20*i))
+			r.Play("advance 50ms")
+			if i == stalled {
+				r.Play("advance 7s")
+			}
+			r.Play(fmt.Sprintf("committed #%d expired a T%d", 4+2*i, 1020+20*i))
+		}
+		require.Equal(t, commitFetching, r.c.state, "round %d", stalled)
 	}
 }
