@@ -259,3 +259,28 @@ func TestPessimisticTransactionCannotAddBlockReaders(t *testing.T) {
 		w.NoErr(tx.Rollback(w.Context()))
 	})
 }
+
+// A pessimistic transaction has written two keys without locks, and a rival holds one of them. While the commit waits
+// for the rival, it has no lock on the other key that blocks readers.
+func TestBlindWriterBlocksNoReaderWhileItWaits(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, "m")
+	c.put("a=old")
+	var rival *app.Txn
+	c.must(func(ctx context.Context) (err error) {
+		rival, err = beginAndLock(ctx, c.db, "z")
+		return err
+	})
+	writer, _ := c.client("writer")
+	var err error
+	commit := c.start(func(ctx context.Context) {
+		err = writer.Update(ctx, func(_ context.Context, tx *app.Txn) error {
+			return putPairs(tx, "a=new", "z=new")
+		}, app.Pessimistic(), app.BlockReaders())
+	})
+	c.w.Run(c.w.Now().Add(300*time.Millisecond), commit.Done)
+	require.Less(t, c.must(func(ctx context.Context) error { return errorOf(rival.Get(ctx, b("a"))) }), time.Second/10)
+	c.must(rival.Rollback)
+	c.await(commit)
+	require.NoError(t, err)
+}
