@@ -223,7 +223,7 @@ func (p *flusher) startFlush(callCtx context.Context, deadline ports.Instant) {
 			l.flusher, l.unfinished = p, unfinished
 			l.Init(txn.LoadParams{
 				StartTS: t.startTS, Began: t.began, Attributes: t.snapshot.options.attributes, Workers: p.workers,
-				FailOnLock: t.commitOpts.failOnLock,
+				FailOnLock: t.commitOpts.failOnLock, Within: t.commitOpts.within,
 			})
 		})
 		if err != nil {

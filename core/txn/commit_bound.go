@@ -1,6 +1,8 @@
 package txn
 
 import (
+	"time"
+
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/ts"
 	"github.com/tikvx/tikvx/ports"
@@ -12,6 +14,26 @@ func (t *commonParams) latestCommitTS() ports.Timestamp {
 		return ports.MaxTimestamp
 	}
 	return ts.Add(t.startTS, t.within) | (1<<ports.LogicalBits - 1)
+}
+
+// outlived reports whether PD has issued a timestamp above latestCommitTS, so that no new commit_ts can be in time. The
+// local clock proves nothing, since PD's clock can lag or stand still.
+func (t *commonParams) outlived(env *sm.Env) bool { return env.Clock.TS > t.latestCommitTS() }
+
+// tooLate returns the failure of a transaction that cannot meet [Params].Within.
+func (t *commonParams) tooLate() sm.Failure {
+	return sm.Failure{
+		Code: sm.FailTxnTooOld, Text: "it had to commit within " + t.within.String() + " of its start (CommitWithin)",
+	}
+}
+
+// heartbeatLimit returns the limit after which the commit sends no heartbeats, or 0. It applies only to a prewrite
+// that cannot have committed. A commit_ts that PD or the stores have chosen may be in time, however slow the commit is.
+func (c *Commit) heartbeatLimit() time.Duration {
+	if c.state == commitPrewriting && c.prewrite.outcome() == outcomeImpossible {
+		return c.common.within
+	}
+	return 0
 }
 
 // AsksBound returns the lowest commit_ts that is still possible, and true if the machine has paused for the caller to

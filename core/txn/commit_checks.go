@@ -33,9 +33,7 @@ func checkCommitTS(env *sm.Env, t *commonParams, commitTS ports.Timestamp) sm.Fa
 		return sm.Failure{Code: sm.FailProtocol, Text: "a commit timestamp not above the start timestamp"}
 	}
 	if commitTS > t.latestCommitTS() {
-		return sm.Failure{
-			Code: sm.FailTxnTooOld, Text: "it had to commit within " + t.within.String() + " of its start (CommitWithin)",
-		}
+		return t.tooLate()
 	}
 	return checkAge(env, ts.Sub(commitTS, t.startTS))
 }

@@ -19,6 +19,8 @@ import (
 // Only the primary needs heartbeats, since its lock decides for all keys. A failed heartbeat is retried, because the
 // next heartbeat may still be in time (tikv: src/storage/txn/commands/txn_heart_beat.rs).
 //
+// A transaction that has outlived [Params].Within cannot commit. The machine then keeps resting, and the locks expire.
+//
 // A heartbeat waits a quarter of the TTL for its response. If it uses up that time, the next one doubles both the TTL
 // and the wait. A slow store checks the lock in the order of its queue, so a late heartbeat still saves the lock if it
 // was sent in time. Once the client knows that writes are slow, new locks start at [route.SlowLockTTL].
@@ -117,6 +119,10 @@ func (b *heartbeat) onResting(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	}
 	if b.common.age(env, ev.Now) > b.common.maxAge(env) || ev.Now >= b.common.deadline {
 		b.stop()
+		return
+	}
+	if b.common.outlived(env) {
+		b.schedule(env, ev.Now.Add(max(b.ttl/2, minHeartbeatBackoff)), out)
 		return
 	}
 	b.state, b.timer = heartbeatBeating, 0

@@ -19,6 +19,8 @@ type KeepAlive struct {
 	heartbeat heartbeat
 	relock    relock
 	params    KeepAliveParams
+	// within is the limit of [KeepAlive.Limit], or 0.
+	within time.Duration
 	// cancelled is set once the transaction has ended or has started to commit.
 	cancelled, ended bool
 }
@@ -46,6 +48,10 @@ func (k *KeepAlive) Init(p KeepAliveParams) {
 	*k = KeepAlive{}
 	k.params = p
 }
+
+// Limit sets the transaction's [Params].Within, which can change between steps. Once the transaction has outlived it,
+// the machine lets the locks expire, but does not end: the transaction can still read, and roll back.
+func (k *KeepAlive) Limit(within time.Duration) { k.within, k.heartbeat.common.within = within, within }
 
 // Done implements [sm.Machine].
 func (k *KeepAlive) Done() bool { return k.ended }
@@ -100,7 +106,7 @@ func (k *KeepAlive) startHeartbeat(env *sm.Env, now, locked ports.Instant, out *
 	p := &k.params
 	t := commonParams{
 		startTS: p.StartTS, startedAt: p.Began, deadline: ports.Never, primary: p.Primary, attributes: p.Attributes,
-		slowTTL: p.SlowTTL,
+		slowTTL: p.SlowTTL, within: k.within,
 	}
 	env.Enter(hopHeartbeat)
 	k.heartbeat.begin(env, now, &t, locked, out)
@@ -109,7 +115,12 @@ func (k *KeepAlive) startHeartbeat(env *sm.Env, now, locked ports.Instant, out *
 
 // startRelock locks the primary again, unless the transaction is too old to be kept alive.
 func (k *KeepAlive) startRelock(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	if !k.failIfTooOld(env, now) {
+	switch {
+	case k.failIfTooOld(env, now):
+	case k.heartbeat.common.outlived(env):
+		k.relock.state, k.relock.timer = relockIdle, 0
+		k.startHeartbeat(env, now, now, out)
+	default:
 		k.relock.begin(env, now, &k.params, k.heartbeat.common.lockTTL(env), out)
 		k.afterLocking(env, now, out)
 	}
@@ -156,6 +167,7 @@ func (k *KeepAlive) Fingerprint(h *sm.Hash) {
 	h.TS(k.params.ForUpdateTS)
 	h.Attributes(&k.params.Attributes)
 	h.Bool(k.params.NoPush)
+	h.Int(int(k.within))
 	h.Bool(k.cancelled)
 	h.Bool(k.ended)
 }

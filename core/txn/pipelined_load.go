@@ -88,6 +88,8 @@ type LoadParams struct {
 	Workers int
 	// FailOnLock treats a live transaction's lock as a write conflict.
 	FailOnLock bool
+	// Within is [Params].Within. A transaction that has outlived it is rolled back when its next heartbeat is due.
+	Within time.Duration
 }
 
 // Generation asks a [Load] with no flush in flight to flush writes. All memory is borrowed until the machine has
@@ -257,7 +259,7 @@ func (l *Load) commonParams() commonParams {
 	p := &l.params
 	return commonParams{
 		startTS: p.StartTS, startedAt: p.Began, deadline: ports.Never, primary: l.primary, attributes: p.Attributes,
-		floorTS: p.StartTS, failOnLock: p.FailOnLock, pipelined: true, concurrency: l.concurrency,
+		floorTS: p.StartTS, failOnLock: p.FailOnLock, pipelined: true, concurrency: l.concurrency, within: p.Within,
 	}
 }
 
@@ -304,8 +306,12 @@ func (l *Load) afterHeartbeat(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	if l.state == loadUndoing {
 		return
 	}
+	t := l.commonParams()
+	if t.outlived(env) { // its reads would miss the writes whose locks have expired
+		l.abandon(env, now, t.tooLate(), out)
+		return
+	}
 	if l.heartbeat.Done() {
-		t := l.commonParams()
 		f := checkAge(env, t.age(env, now))
 		if !f.Failed() {
 			f.Code = sm.FailTxnAborted
@@ -318,7 +324,6 @@ func (l *Load) afterHeartbeat(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	}
 	if l.rewrittenAt == 0 && l.heartbeat.minCommitTS > l.broadcastTS {
 		l.broadcastTS = l.heartbeat.minCommitTS
-		t := l.commonParams()
 		l.flush.broadcast.send(env, now, &t, ports.TxnStatus{MinCommitTS: l.broadcastTS}, out)
 	}
 }
@@ -372,6 +377,7 @@ func (l *Load) Fingerprint(h *sm.Hash) {
 	h.Attributes(&p.Attributes)
 	h.Int(p.Workers)
 	h.Bool(p.FailOnLock)
+	h.Int(int(p.Within))
 	h.Uint(uint64(l.state))
 	h.Uint(l.generation)
 	h.Uint(l.flushed)

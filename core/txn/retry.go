@@ -29,6 +29,22 @@ type Retry struct {
 	loadBackoff time.Duration
 	// longestRun is the duration of the longest failed run of a pipelined transaction.
 	longestRun time.Duration
+	// slowRuns counts the last runs that were too slow for [Params].Within; see [Retry.TooSlow].
+	slowRuns int
+}
+
+// maxSlowRuns is the number of runs in a row that may be too slow for [Params].Within.
+const maxSlowRuns = 3
+
+// TooSlow records a failed run, and reports whether the retries must end because too many runs in a row have missed
+// their limit within. worked is the run's duration without its lock calls. A run that was late only because it waited
+// for other transactions, or because PD's clock stepped, says nothing about the next one, and does not count.
+func (r *Retry) TooSlow(o *Outcome, within, worked time.Duration) bool {
+	r.slowRuns++
+	if o.Failure.Code != sm.FailTxnTooOld || within <= 0 || worked <= within {
+		r.slowRuns = 0
+	}
+	return r.slowRuns >= maxSlowRuns
 }
 
 // The backoff of a serializable transaction grows with the duration of its failed commit. That growth is limited to
