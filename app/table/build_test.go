@@ -88,7 +88,7 @@ func TestInterruptedRepair(t *testing.T) {
 		w.NoErr(errorOf(w.inCity(withCity, "a")))
 		examined := 0
 		w.NoErr(withCity.Build(w.ctx, w.db, table.BuildOptions{OnProgress: func(p table.Progress) { examined = p.Examined }}))
-		require.Equal(w, 299+300-256, examined)
+		require.Equal(w, 300, examined, "the second batch has grown, so only the records remain")
 		w.requireReady("city")
 	})
 	run(t, func(w world) { // a repair also covers the part that a build has passed

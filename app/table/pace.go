@@ -1,0 +1,161 @@
+package table
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/internal/tableformat"
+)
+
+const (
+	// maxBatchSize is the size to which batches grow while they find nothing to mend.
+	maxBatchSize = 1024
+	// maxBatchBytes is the amount that a batch may read without making the next batch smaller.
+	maxBatchBytes = 1 << 20
+	// maxConflicts is the number of conflicts in a row, without progress, after which a transaction is not repeated.
+	maxConflicts = 100
+)
+
+// pace decides whether to repeat one of the package's own transactions, and chooses the size of a build's batches.
+type pace struct {
+	size int
+	// slow is set if the last attempt has missed [tableformat.MaxAge], or has used half of it.
+	slow bool
+	// step is the batch of the current attempt, or zero if the attempt has not begun one.
+	step step
+	// stall describes the attempts that have failed since the position last moved.
+	stall stall
+}
+
+// stall describes failed attempts at one position.
+type stall struct {
+	after []byte
+	// conflicts counts the lost conflicts, and failed is set after any other error.
+	conflicts int
+	failed    bool
+	// wrong is the lowest number of wrong entries that a batch of one key has found, or 0.
+	wrong int
+}
+
+// succeeded chooses the size of the next batch. Batches that find nothing to mend grow beyond batchSize, because they
+// may be following writers that insert keys just ahead of them.
+func (p *pace) succeeded() {
+	p.stall = stall{}
+	switch s := p.step; {
+	case s.bytes > maxBatchBytes:
+		p.size = max(s.examined/2, 1)
+	case !s.full, s.bytes > maxBatchBytes/2:
+	case s.wrong() == 0:
+		p.size = min(2*s.examined, maxBatchSize)
+	default:
+		p.size = min(2*s.examined, batchSize)
+	}
+}
+
+// failed shrinks the batch, and reports whether to make another attempt. Even an unknown outcome allows one, since each
+// attempt reads the position anew.
+func (p *pace) failed(err error) (repeat bool) {
+	if !bytes.Equal(p.step.from.After, p.stall.after) {
+		p.stall = stall{after: p.step.from.After}
+	}
+	switch {
+	case errors.Is(err, app.ErrConflict), errors.Is(err, app.ErrTxnAborted), errors.Is(err, app.ErrDeadlock):
+		return p.lostConflict()
+	case errors.Is(err, app.ErrTxnTooOld), errors.Is(err, app.ErrTooOld):
+	case p.step.from.After == nil:
+		return false
+	case !app.Retryable(err) && !errors.Is(err, app.ErrTooLarge) && app.OutcomeOf(err) != app.Unknown:
+		return false
+	}
+	repeat = p.size > 1 || !p.stall.failed
+	p.size = max(min(p.size, batchSize)/16, 1)
+	p.stall.failed = true
+	return repeat
+}
+
+// lostConflict is failed for a conflict. Two kinds of conflict are progress: another build has moved the position, or
+// a writer has mended one of a record's many entries.
+func (p *pace) lostConflict() (repeat bool) {
+	s := &p.stall
+	if wrong := p.step.wrong(); p.size == 1 && wrong > 0 && (s.wrong == 0 || wrong < s.wrong) {
+		s.wrong, s.conflicts = wrong, 0
+	}
+	if s.conflicts > 0 {
+		p.size = max(p.size/2, 1)
+	}
+	s.conflicts++
+	return s.conflicts < maxConflicts
+}
+
+// update runs one of the package's own transactions until it commits, or p gives up. It does not use
+// [app.Client.Update], whose retry of a pessimistic transaction would read after its start timestamp, and whose
+// attempts share one default timeout.
+func (t *Table[R]) update(ctx context.Context, db *app.Client, p *pace, f func(*app.Txn) error) error {
+	if err := t.checkCall(ctx, "client", db == nil); err != nil {
+		return err
+	}
+	for last := error(nil); ; {
+		began := time.Now()
+		p.step = step{}
+		err := t.attempt(ctx, db, p.slow, f)
+		p.slow = errors.Is(err, app.ErrTxnTooOld) || time.Since(began) > tableformat.MaxAge/2
+		switch {
+		case err == nil:
+			p.succeeded()
+			return nil
+		case ctx.Err() != nil && last != nil:
+			return fmt.Errorf("%w; last retry after: %w", err, last)
+		case ctx.Err() != nil || !p.failed(err):
+			return err
+		}
+		last = err
+		if n := p.stall.conflicts; n > 1 {
+			sleep(ctx, db, time.Millisecond<<min(n, 10))
+		}
+	}
+}
+
+// attempt runs f in one transaction. Every user of the table reads the catalog, and could starve the commit, so the
+// transaction blocks readers.
+//
+// The commit must not come long after a drop of the index, whose space may then be deleted. CommitWithin ensures that
+// without a request. But a scan across many deleted keys can always exceed it, so a slow attempt locks the catalog
+// instead, and conflicts with the drop.
+func (t *Table[R]) attempt(ctx context.Context, db *app.Client, slow bool, f func(*app.Txn) error) error {
+	bound := app.CommitWithin(tableformat.MaxAge)
+	if slow {
+		bound = nil
+	}
+	tx, err := db.Begin(ctx, bound, app.BlockReaders())
+	if err != nil {
+		return err
+	}
+	committing := false
+	defer func() {
+		if !committing {
+			_ = tx.Rollback(ctx) // the caller needs the error of f, or its panic
+		}
+	}()
+	if err = f(tx); err == nil && slow && tx.Len() > 0 {
+		_, err = tx.Lock(ctx, [][]byte{t.records.prefix})
+	}
+	if err != nil {
+		return err
+	}
+	committing = true
+	_, err = tx.Commit(ctx)
+	return err
+}
+
+// sleep waits for d, or until ctx is done or the client is closed. The next transaction reports those two.
+func sleep(ctx context.Context, db *app.Client, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	case <-db.Done():
+	}
+}
