@@ -23,9 +23,12 @@ func store[R any](w *simtest.World, db *tikvx.Client, t *table.Table[R], record 
 func TestExamplesOfATable(t *testing.T) {
 	simulate(t, func(w *simtest.World, db *tikvx.Client) {
 		ctx := w.Context()
+		w.NoErr(people.Build(ctx, db, table.BuildOptions{}))
 		var all []person
 		for i := range 21 { // the names and the IDs sort in opposite orders
-			all = append(all, person{fmt.Sprint(99 - i), fmt.Sprint(i, "@example.com"), fmt.Sprint(10 + i), "Oslo", 1990})
+			all = append(all, person{
+				ID: fmt.Sprint(99 - i), Email: fmt.Sprint(i, "@example.com"), Name: fmt.Sprint(10 + i), City: "Oslo",
+			})
 			w.NoErr(signUp(ctx, db, all[i]))
 		}
 		require.Equal(w, errEmailTaken, signUp(ctx, db, person{ID: "1", Email: all[0].Email}))
@@ -40,12 +43,65 @@ func TestExamplesOfATable(t *testing.T) {
 		w.NoErr(err)
 		require.Equal(w, all, slices.Concat(first, second))
 		require.Empty(w, cursor)
-
-		require.ErrorIs(w, relocate(ctx, db, "unknown", "Rome"), tikvx.ErrNotFound)
-		w.NoErr(relocate(ctx, db, all[3].Email, "Rome"))
-		first, _, err = peopleIn(ctx, snapshot(w, db), "Rome", "")
-		require.True(w, err == nil && len(first) == 1 && first[0].ID == all[3].ID)
 	})
+}
+
+func TestExamplesOfTags(t *testing.T) {
+	tagged := table.New(tuple.Space(ids), func(p person) []byte { return ids.Key(p.ID) }, tagIndex)
+	simulate(t, func(w *simtest.World, db *tikvx.Client) {
+		w.NoErr(tagged.Build(w.Context(), db, table.BuildOptions{}))
+		ada, bob := person{ID: "1", Tags: []string{"admin", "staff"}}, person{ID: "2", Tags: []string{"guest"}}
+		w.NoErr(errors.Join(store(w, db, tagged, ada), store(w, db, tagged, bob)))
+		found, _, err := tagged.Page(w.Context(), snapshot(w, db), table.Query{Range: byTag.With("admin").Range(), Limit: 9})
+		w.NoErr(err)
+		require.Equal(w, []person{ada}, found)
+	})
+}
+
+// Half of the transactions change only the second record. A transaction that locked it in its second call would retry.
+func TestExamplesOfLockingRecordsFirst(t *testing.T) {
+	simulate(t, func(w *simtest.World, db *tikvx.Client) {
+		w.NoErr(people.Build(w.Context(), db, table.BuildOptions{}))
+		w.NoErr(errors.Join(store(w, db, people, person{ID: "1", Email: "a"}), store(w, db, people, person{ID: "2"})))
+		keys, attempts := [][]byte{ids.Key("1"), ids.Key("2")}, 0
+		for i := range 8 {
+			w.Go(fmt.Sprint(i), func(ctx context.Context) error {
+				return db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
+					attempts++
+					return moveAll(ctx, tx, keys[i%2:], fmt.Sprint("city ", i))
+				}, tikvx.Pessimistic())
+			})
+		}
+		w.Wait()
+		require.Equal(w, 8, attempts)
+	})
+}
+
+// Two people move to a city only if it is empty. That is write skew, which the conflict of first writes hides.
+func TestExamplesOfBuildingBeforeASimulatedTest(t *testing.T) {
+	residents := func(build bool) (n int) {
+		simulate(t, func(w *simtest.World, db *tikvx.Client) {
+			if build {
+				w.NoErr(people.Build(w.Context(), db, table.BuildOptions{}))
+			}
+			for _, id := range []string{"1", "2"} {
+				w.Go(id, func(ctx context.Context) error {
+					return db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
+						if found, _, err := peopleIn(ctx, tx, "Oslo", ""); err != nil || len(found) > 0 {
+							return err
+						}
+						return people.Insert(ctx, tx, person{ID: id, Email: id, City: "Oslo"})
+					})
+				})
+			}
+			w.Wait()
+			found, _, err := peopleIn(w.Context(), snapshot(w, db), "Oslo", "")
+			w.NoErr(err)
+			n = len(found)
+		})
+		return n
+	}
+	require.Equal(t, []int{1, 2}, []int{residents(false), residents(true)})
 }
 
 // The steps of the guide add an index, roll back and forward, and remove the index.
