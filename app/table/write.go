@@ -260,7 +260,8 @@ func keepOthersEntries(ctx context.Context, tx *app.Txn, entries []app.KV) (own 
 	isWritten := func(key []byte) bool { _, err := tx.Written(key); return err == nil }
 	switch {
 	case tx.IsPessimistic(): // writeEntries has locked the keys
-	case slices.ContainsFunc(keys, isWritten): // the commit writes a key that was inserted and deleted only if it is locked
+	case slices.ContainsFunc(keys, isWritten):
+		// An optimistic commit does not write a key that the transaction has inserted and then deleted, unless it is locked.
 		_, err = tx.Lock(ctx, keys)
 	default:
 		err = app.Access{}.LockBeforeAdvance(tx, keys)
