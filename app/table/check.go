@@ -5,11 +5,12 @@ import (
 	"context"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/internal/tableformat"
 )
 
 // The size of a batch is no part of the stored format.
 const (
-	// batchSize is the number of entries or records that one call of compare examines.
+	// batchSize is the number of entries or records that a batch normally examines.
 	batchSize = 128
 	// batchEntries is the number of entries after which a batch examines no further record.
 	batchEntries = 1024
@@ -28,55 +29,21 @@ func (t *Table[R]) Check(ctx context.Context, r app.Reader) error {
 		if _, err := t.readReady(ctx, r, nil, ix); err != nil {
 			return err
 		}
-		for after := ix.prefix; after != nil; {
-			b, err := t.compare(ctx, r, ix, after)
-			if err != nil {
+		for at := (tableformat.Position{After: ix.prefix}); at.After != nil; {
+			s := step{from: at}
+			if err := t.examine(ctx, r, ix, batchSize, &s); err != nil {
 				return err
 			}
-			if wrong := append(b.stray, b.missing...); len(wrong) > 0 {
+			if wrong := append(s.stray, s.missing...); len(wrong) > 0 {
 				return ix.mismatch(r, wrong[0].Key)
 			}
-			after = b.last
+			at = s.next
 		}
 	}
 	return nil
 }
 
-// batch is the result of one call of compare.
-type batch struct {
-	// stray has the stored entries that match no record, and missing the entries that records lack.
-	stray, missing []app.KV
-	examined       int
-	// last is the key after which the pass continues, or nil at its end.
-	last []byte
-}
-
-// compare examines the keys that follow after. A pass begins at the index's prefix, examines the entries, and then the
-// records. Its last batch finds nothing missing.
-func (t *Table[R]) compare(ctx context.Context, r app.Reader, ix Index[R], after []byte) (b batch, _ error) {
-	side, inEntries := t.records, ix.space.Range().Contains(after)
-	if inEntries {
-		side, b.last = ix, t.records.prefix
-	}
-	found, err := collect(ctx, r, app.Within(side.space.Range()), app.After(after), app.Limit(batchSize))
-	if err != nil || len(found) == 0 {
-		return b, err
-	}
-	b.examined = len(found)
-	if inEntries {
-		b.stray, err = t.findStray(ctx, r, ix, found)
-	} else {
-		b.missing, b.examined, err = t.findMissing(ctx, r, ix, found)
-	}
-	if err != nil {
-		return b, err
-	}
-	if len(found) == batchSize || b.examined < len(found) || len(b.missing) > 0 {
-		b.last = found[b.examined-1].Key
-	}
-	return b, nil
-}
-
+// findStray returns the entries that match no record.
 func (t *Table[R]) findStray(ctx context.Context, r app.Reader, ix Index[R], entries []app.KV) ([]app.KV, error) {
 	records, err := r.BatchGet(ctx, t.targets(entries...))
 	if err != nil {
