@@ -45,7 +45,7 @@ func (c *Client) checkFeatures(ctx context.Context, op string, f ports.Features)
 		return nil
 	}
 	report := &versionReport{expires: c.driver.Now().Add(versionTTL), stores: c.driver.Views().Stores}
-	ctx, cancel := limitToDefault(ctx, c.settings.timeout)
+	ctx, cancel := c.settings.limitToDefault(ctx, c.settings.timeout)
 	defer cancel()
 	lacking, err := c.features.Lacking(ctx, f)
 	switch {
@@ -93,7 +93,7 @@ func (c *Client) hasFeature(ctx context.Context, f ports.Features, lacking *atom
 	if c.features == nil || c.knowsFeatures(f) {
 		return true
 	}
-	ctx, cancel := limitToDefault(ctx, versionTimeout)
+	ctx, cancel := c.settings.limitToDefault(ctx, versionTimeout)
 	defer cancel()
 	err := c.checkFeatures(ctx, "", f)
 	lacking.Store(errors.Is(err, ErrUnsupported))

@@ -62,7 +62,10 @@ func (a *Admin) callError(ctx context.Context, op string, outcome Outcome, runEr
 type defaultTimeoutKey struct{}
 
 // limitToDefault returns a context that ends after the default timeout d at the latest.
-func limitToDefault(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+func (s *clientSettings) limitToDefault(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+	if s.pacer != nil {
+		defer s.pacer.HideClock()()
+	}
 	if _, hasDeadline := ctx.Deadline(); !hasDeadline {
 		ctx = context.WithValue(ctx, defaultTimeoutKey{}, d)
 	}

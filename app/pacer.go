@@ -33,6 +33,10 @@ type pacer interface {
 	OnTimestamp(ts ports.Timestamp)
 	// OnCommitBounds reports that n functions bound the timestamp of the caller's commit.
 	OnCommitBounds(n int)
+	// OnAgeLimit reports that the caller's commit fails if its transaction has taken too long.
+	OnAgeLimit()
+	// HideClock reports that the caller's uses of the clock until end are the client's, and not the application's.
+	HideClock() (end func())
 }
 
 func (c *Client) awaitStep(name string) {
@@ -97,6 +101,9 @@ func (t *Txn) awaitCommitStep() {
 	}
 	if t.engine.bounded() && t.engine.validUntil == nil {
 		p.OnCommitBounds(len(t.engine.alsoValidUntil))
+	}
+	if t.commitOpts.within > 0 {
+		p.OnAgeLimit()
 	}
 	if !t.isLocking() && t.checks.empty() {
 		validates := t.isSerializable() || t.engine.bounded() || t.commitOpts.within > 0

@@ -63,6 +63,10 @@ var repeatEdits = []edit{
 	{"runtime/time.go", 2, `isFake = true`, `$0; t.rand = uint32(simDraw(simTimers))`},
 	{"runtime/time.go", 1, `\S+ = cheaprand\(\)`, `if SimCurrent() == nil { $0 }`},
 
+	// A search learns whether the test uses the clock.
+	{"runtime/time.go", 2, `func time_runtime(Now|Nano)\(.*\{`, `$0 simUseClock();`},
+	{"runtime/time.go", 1, `func timeSleep\(.*\{`, `$0 simSleep();`},
+
 	// A key has the same hash in each map and process, and the seed decides where each range begins.
 	{"runtime/alg.go internal/runtime/maps/*.go", 2, `(\] = \S*)bootstrapRand\(\)`,
 		`${1}(uint64(i+1) * 0x9e3779b97f4a7c15)`},

@@ -45,6 +45,14 @@ type call struct {
 	internal, fenced bool
 }
 
+// untilDeadline returns the time until the call's deadline. Without one it returns 0, and does not read the clock.
+func (c *call) untilDeadline() time.Duration {
+	if c.deadline.IsZero() {
+		return 0
+	}
+	return time.Until(c.deadline)
+}
+
 // callHook follows the calls of one client.
 type callHook struct {
 	w      *World

@@ -129,7 +129,7 @@ func (c *call) willTimeOut(now, since ports.Instant) bool {
 	case now.Sub(since) < maxCallTime:
 		return true
 	}
-	left := time.Until(c.deadline)
+	left := c.untilDeadline()
 	return c.began <= since.Add(maxCallTime) && left > 0 && left < maxDeadline
 }
 

@@ -80,6 +80,9 @@ func (p pacer) OnTimestampUse(feature string) {
 // since later calls can read at it, or conflict with the writes after it.
 func (p pacer) OnTimestamp(ts ports.Timestamp) {
 	a := p.caller()
+	if a != nil && a.operation == nil {
+		p.s.noteTimestamp(a, ts)
+	}
 	if a == nil || a.operation == nil || a.operation.singleStep {
 		return
 	}

@@ -34,7 +34,7 @@ func TestEachPassHasItsTestAndItsRowInTheManual(t *testing.T) {
 	files, err := filepath.Glob("*_test.go")
 	require.NoError(t, err)
 	var tests []byte
-	for _, file := range files {
+	for _, file := range append(files, "../../../tests/overlay/timeless_test.go") {
 		text, err := os.ReadFile(file)
 		require.NoError(t, err)
 		tests = append(tests, text...)
@@ -239,6 +239,7 @@ func TestEachAdviceMakesFewerRuns(t *testing.T) {
 		"set Most to 1":        func(b *sim.Bounds) { b.Most = 1 },
 		"lower Kills":          func(b *sim.Bounds) { b.Kills-- },
 	}
+	wrap := "if the test uses no clock, run it with " + overlayCommand // tests/overlay follows this advice
 	twoLosses, allOrders := oneLoss, sim.Bounds{AllOrders: true}
 	twoLosses.Most = 2
 	readers := tasksOf(reads(2), reads(1))
@@ -258,7 +259,7 @@ func TestEachAdviceMakesFewerRuns(t *testing.T) {
 		"losses":        {lostReplies, twoLosses, tasksOf(puts, puts), []string{"set Most to 1", fewer}},
 		"a loss":        {lostReplies, oneLoss, tasksOf(puts), []string{fewer}},
 		"a kill":        {sim.Config{}, sim.Bounds{Kills: 1}, process, []string{"lower Kills"}},
-		"unused bounds": {rawCluster, unused, tasksOf(reads(3)), nil},
+		"unused bounds": {rawCluster, unused, tasksOf(reads(3)), []string{wrap}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			whole := searchFor(t, c.cfg, c.bounds, c.test)
@@ -267,6 +268,9 @@ func TestEachAdviceMakesFewerRuns(t *testing.T) {
 			_, advice, _ := strings.Cut(cut.failure, "make fewer runs: ")
 			require.Equal(t, append(c.advice, "use fewer tasks, calls or choices"), strings.Split(advice, "; "))
 			for _, text := range c.advice {
+				if text == wrap {
+					continue
+				}
 				b := c.bounds
 				follow[text](&b)
 				followed := searchFor(t, c.cfg, b, c.test)

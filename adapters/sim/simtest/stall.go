@@ -17,7 +17,7 @@ func stallTimes() []time.Duration {
 func (f *appFaults) maybeStall(c *call, at opportunity) {
 	const ms = time.Millisecond
 	durations := stallTimes()
-	if left := time.Until(c.deadline); !c.ended && left > 20*ms && left < 30*time.Second {
+	if left := c.untilDeadline(); !c.ended && left > 20*ms && left < 30*time.Second {
 		// A call that succeeds late shows more than one that fails, which a cut-off also brings about.
 		late := (left * 3 / 4).Truncate(ms)
 		durations[3], durations[4] = late, late

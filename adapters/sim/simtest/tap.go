@@ -72,6 +72,7 @@ func (x *exchange) repeats() bool {
 func (s *stepper) onlyRepeats() bool { return s != nil && s.repeated > 0 && s.fresh == 0 }
 
 func (x *exchange) want(key []byte) bool {
+	x.state.w.search.triggers |= onWait // a lock can expire in a pause
 	p := &x.call.actor.pace
 	if !slices.Contains(p.wanted, string(key)) {
 		p.wanted = append(p.wanted, string(key))

@@ -13,6 +13,7 @@ type SimRun struct {
 	seed   uint64
 	draws  [simStreams]uint64
 	ranges [256]*simRanges
+	clock  simClock
 
 	// The bubble's mutex guards the remaining fields. busy counts the goroutines that have a turn, and queued those in
 	// queue, which wait for one. concurrent gives all goroutines their turn at once.
@@ -35,6 +36,8 @@ type simGoroutine struct {
 	unseeded bool
 	// keepsTurn keeps the goroutine from yielding at locks.
 	keepsTurn bool
+	// hidesClock is set while the simulation or the client uses the clock for itself.
+	hidesClock bool
 	// locks counts the goroutine's chances to yield at the virtual time lockedAt.
 	locks    int
 	lockedAt int64
