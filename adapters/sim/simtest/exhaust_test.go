@@ -6,6 +6,7 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -224,6 +225,8 @@ func TestLongSearchLogsProgressAndFailsBeforeTheDeadline(t *testing.T) {
 	require.Contains(t, out.logged.String(), "searching: 20 runs in 20s, with at least 980 alternatives to try")
 	require.Contains(t, out.String(), "the search is incomplete: the test's deadline is near, after 54 runs")
 	require.NotContains(t, out.String(), "no bound limited")
+	require.Contains(t, out.String(), "add -sim.workers=N")
+	require.Equal(t, 1, strings.Count(out.logged.String(), "add -sim.workers=N"))
 }
 
 // An abandoned request keeps a store busy, which no state of Reduce shows.

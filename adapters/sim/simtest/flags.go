@@ -22,6 +22,8 @@ var (
 	flagShrink = flag.Int("sim.shrink", 1000, "number of runs that shrinking a failure may take; 0 leaves it as it is")
 	flagTrace  = flag.String("sim.trace", "", "write the trace of the last run to this file")
 	flagHTML   = flag.String("sim.html", "", "write the picture of the failed run, or else of the last run, to this file")
+
+	flagWorkers = flag.Int("sim.workers", 0, "number of processes that share the runs; each has its own variables")
 )
 
 // settings holds the values of the flags. This package's tests set them directly.
@@ -30,6 +32,7 @@ type settings struct {
 	only, hasFirst      bool
 	seed                uint64
 	seeds, shrink       int
+	workers             int
 	check               bool
 	replay, trace, html string
 }
@@ -38,6 +41,7 @@ func flags(t *testing.T) settings {
 	t.Helper()
 	s := settings{
 		seeds: *flagSeeds, check: *flagCheck, replay: *flagReplay, shrink: *flagShrink, trace: *flagTrace, html: *flagHTML,
+		workers: *flagWorkers,
 	}
 	if err := s.complete(*flagSeed, os.Getenv(seedsVariable)); err != nil {
 		t.Fatal(err)
@@ -58,6 +62,9 @@ func (s *settings) complete(seed, seeds string) (err error) {
 	}
 	if s.shrink < 0 {
 		return fmt.Errorf("-sim.shrink=%d: the number of runs is negative", s.shrink)
+	}
+	if s.workers < 0 {
+		return fmt.Errorf("-sim.workers=%d: the number of workers is negative", s.workers)
 	}
 	if s.seeds == 0 && seeds != "" {
 		if s.seeds, err = strconv.Atoi(seeds); err != nil || s.seeds < 0 {

@@ -37,6 +37,7 @@ func TestInvalidFlagsAreRejected(t *testing.T) {
 	}{
 		"-sim.seeds=-3: the number of seeds is negative":                               {settings: settings{seeds: -3}},
 		"-sim.shrink=-1: the number of runs is negative":                               {settings: settings{shrink: -1}},
+		"-sim.workers=-2: the number of workers is negative":                           {settings: settings{workers: -2}},
 		"TIKVX_SIM_SEEDS=-3 is not a valid number of seeds":                            {environment: "-3"},
 		"TIKVX_SIM_SEEDS=many is not a valid number of seeds":                          {environment: "many"},
 		"-sim.seed=-1 is not a seed: give a non-negative number, such as 7 or 0x2a":    {seed: "-1"},

@@ -11,7 +11,8 @@ import (
 // Strict makes [Run] and [Exhaust] fail a test that passes without exercising faults. That is the case if no fault
 // could affect a store request in any run, if the test starts tasks after [World.Wait] has stopped all faults, or if a
 // script line affected no request in any run. A search also fails if its [sim.Bounds] ask for orders or kills
-// that it cannot vary, and needs no fault if it varies only these. Call Strict at the start of the test.
+// that it cannot vary, and needs no fault if it varies only these. With AllOrders, that includes runs that do not
+// repeat or have more than 1,000 steps. Call Strict at the start of the test.
 //
 // Conditions that depend on the seed are checked only if at least 5 seeds were run.
 func (w *World) Strict() {

@@ -230,3 +230,40 @@ func TestSequencesWithoutFaults(t *testing.T) {
 		})
 	}
 }
+
+func TestStrictFailsASearchThatMissesOrders(t *testing.T) {
+	search := func(strict bool, tasks ...taskFunc) searched {
+		return searchFor(t, rawCluster, onlyOrders, func(w *World, db *app.Client) string {
+			if strict {
+				w.Strict()
+			}
+			return tasksOf(tasks...)(w, db)
+		})
+	}
+	reads := func(n int) taskFunc {
+		return func(ctx context.Context, _ *World, db *app.Client) string {
+			for i := range n {
+				rawValue(ctx, db, fmt.Sprint(i))
+			}
+			return ""
+		}
+	}
+	require.Empty(t, search(true, reads(2), reads(1)).failure)
+	long := search(true, reads(maxDecisions+1), reads(1))
+	require.Contains(t, long.failure, "incomplete: a run has more than 1000 steps")
+
+	runs := 0
+	drifts := func(_ context.Context, w *World, _ *app.Client) string {
+		runs++
+		return fmt.Sprint(w.Choose(1 + min(runs, 2)))
+	}
+	require.Contains(t, search(true, drifts).failure, "incomplete: its runs do not repeat")
+
+	runs = 0
+	lenient := search(false, drifts, func(_ context.Context, w *World, _ *app.Client) string {
+		w.search.limits.add(limitSteps)
+		return ""
+	})
+	require.Empty(t, lenient.failure)
+	require.Regexp(t, "varied for only 1000 steps.* did not repeat", lenient.report)
+}
