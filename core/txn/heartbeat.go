@@ -85,12 +85,12 @@ func (b *heartbeat) begin(env *sm.Env, now ports.Instant, t *commonParams, writt
 }
 
 // resume is like begin for a lock that an earlier operation has written with the given TTL. The timer follows that TTL,
-// and the first heartbeat requests the TTL of t.
+// and the first heartbeat requests the TTL of t, up to three times the transaction's age.
 func (b *heartbeat) resume(
 	env *sm.Env, now ports.Instant, t *commonParams, ttl time.Duration, written ports.Instant, out *sm.Effects,
 ) {
 	b.common = *t
-	b.ttl, b.nextTTL = ttl, t.lockTTL(env)
+	b.ttl, b.nextTTL = ttl, max(ttl, min(t.lockTTL(env), 3*t.age(env, now)))
 	b.lockMissing, b.slow = false, t.slowTTL > ttl // a short timeout would only make a slow store get it again
 	b.schedule(env, max(now, written.Add(b.ttl/2)), out)
 }

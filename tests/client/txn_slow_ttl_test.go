@@ -140,6 +140,29 @@ func TestCommitKeepsAPrimaryThatHasAShorterTTL(t *testing.T) {
 	}
 }
 
+// The prewrite is lost. A heartbeat must not grant the long TTL in its place, or a crash would block others for longer
+// than three times the age of the transaction.
+func TestHeartbeatOfAYoungCommitGrantsNoLongTTL(t *testing.T) {
+	t.Parallel()
+	c := newSlowTTLTest(t)
+	heal := c.w.Intercept(ports.VerbPrewrite, func(x *sim.Exchange) { x.Delay(8 * time.Second) })
+	slow := c.start(func(ctx context.Context) { assert.NoError(t, update(ctx, c.writer, "r=slow")) })
+	c.idle(7900 * time.Millisecond)
+	heal()
+	var tx *app.Txn
+	c.must(func(ctx context.Context) (err error) {
+		tx, err = beginAndLock(ctx, c.writer, "a")
+		return err
+	})
+	c.await(slow)
+	c.w.Intercept(ports.VerbPrewrite, func(x *sim.Exchange) { x.Drop() })
+	requests := countRequests(c.w, "writer")
+	c.start(func(ctx context.Context) { _ = errors.Join(putPairs(tx, "a=v"), errorOf(tx.Commit(ctx))) })
+	c.idle(time.Second)
+	require.Equal(t, 1, requests.count(ports.VerbTxnHeartBeat))
+	require.Less(t, c.w.Locks()[0].TTL, uint64(5000))
+}
+
 // After a slow write, a store fails for eight seconds during a commit whose caller has one second. The client lives on,
 // so it removes its locks soon after the store has returned.
 func TestDeadlineCapsTheLongTTL(t *testing.T) {
