@@ -199,7 +199,8 @@ func TestEndlessSearchShowsItsLongestRun(t *testing.T) {
 	require.Regexp(t, `the longest run so far has \d+ steps, and begins with:\n  [ab]: raw get at passes_test.go:\d+\n`,
 		found.failure)
 	require.Contains(t, found.failure, "the tasks may overtake each other for ever; if so, limit their attempts\n"+
-		"otherwise raise -timeout, or make fewer runs: use fewer tasks, calls or choices")
+		"otherwise raise -timeout, or make fewer runs: if the test uses no clock, run it with "+overlayCommand+
+		"; use fewer tasks, calls or choices")
 	require.Contains(t, found.failure, "Reorderings is ignored")
 	require.Empty(t, searchUpTo(t, 400, rawCluster, b, proposers(1)).failure)
 }
