@@ -269,11 +269,17 @@ func TestBusyRecordDoesNotStarveTheBuild(t *testing.T) {
 	}
 }
 
-// Each reader of the catalog would push a two-phase commit past its timestamp while the request travels.
+// Each reader of the catalog would push a two-phase commit past its timestamp while the request travels. The
+// stores turn every async commit into a two-phase one.
 func TestReadersDoNotStarveChangesOfTheCatalog(t *testing.T) {
 	run(t, func(w world) {
 		w.do(put(withCity, rec{ID: "1", City: "a"}))
-		far := w.with("far", app.WithTxnDefaults(app.TwoPhaseOnly()))
+		far := w.with("far", app.FastCommits())
+		w.Intercept(ports.VerbPrewrite, func(x *sim.Exchange) {
+			if q := x.Request.(*ports.PrewriteRequest); q.MaxCommitTS != 0 {
+				q.MaxCommitTS = q.StartTS + 1
+			}
+		})
 		w.Script("delay by=30ms verb=Commit client=far times=100000")
 		besideReaders := func(change func() error) {
 			var done atomic.Bool

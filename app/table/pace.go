@@ -120,7 +120,7 @@ func (t *Table[R]) update(ctx context.Context, db *app.Client, p *pace, f func(*
 }
 
 // attempt runs f in one transaction. Every user of the table reads the catalog, and could starve the commit, so the
-// transaction blocks readers.
+// transaction blocks readers. An async commit would not do so after a fallback to two phases.
 //
 // The commit must not come long after a drop of the index, whose space may then be deleted. CommitWithin ensures that
 // without a request. But a scan across many deleted keys can always exceed it, so a slow attempt locks the catalog
@@ -130,7 +130,7 @@ func (t *Table[R]) attempt(ctx context.Context, db *app.Client, slow bool, f fun
 	if slow {
 		bound = nil
 	}
-	tx, err := db.Begin(ctx, bound, app.BlockReaders())
+	tx, err := db.Begin(ctx, bound, app.BlockReaders(), app.TwoPhaseOnly())
 	if err != nil {
 		return err
 	}
