@@ -1,0 +1,80 @@
+//go:build overlay
+
+package overlay
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/adapters/sim/simtest"
+	"github.com/tikvx/tikvx/app"
+)
+
+var (
+	drawnPrograms = flag.Uint64("drawn", 10, "the number of programs that TestDrawnSearches draws")
+	firstDrawn    = flag.Uint64("first-drawn", 0, "the seed of the first of these programs")
+)
+
+// test runs the program. Its outcome is all that the tasks have seen, and the final data.
+func (p drawnProgram) test(w *simtest.World, db *app.Client) string {
+	var opts []app.ClientOption
+	if p.fast {
+		opts = append(opts, app.FastCommits())
+		db = w.Client("fast", opts...)
+	}
+	if p.cfg.RawKeys {
+		w.NoErr(db.Raw(app.Atomic()).Put(w.Context(), []byte("x"), []byte("0")))
+	} else {
+		w.NoErr(writeKey(w.Context(), db, "x", "0"))
+	}
+	seen := make([]string, len(p.tasks))
+	for i, task := range p.tasks {
+		name := fmt.Sprint("task-", i)
+		main := func(ctx context.Context, db *app.Client) error {
+			seen[i] += "^"
+			result := task.run(ctx, caller{db: db})
+			seen[i] += result
+			return nil
+		}
+		switch {
+		case p.bounds.Kills > 0 && i == 0:
+			w.Process(name, func(ctx context.Context, db *app.Client) error {
+				if p.fast {
+					db = w.Client(name+"-fast", opts...)
+				}
+				return main(ctx, db)
+			})
+		case p.ownClients:
+			own := w.Client(name, opts...)
+			w.Go(name, func(ctx context.Context) error { return main(ctx, own) })
+		default:
+			w.Go(name, func(ctx context.Context) error { return main(ctx, db) })
+		}
+	}
+	w.Wait()
+	if p.cfg.RawKeys {
+		return fmt.Sprint(seen, scanned(db.Raw().Scan(w.Context())))
+	}
+	s, err := db.Snapshot(w.Context())
+	w.NoErr(err)
+	return fmt.Sprint(seen, scanned(s.Scan(w.Context())))
+}
+
+func TestDrawnSearchesFindTheSameOutcomesWithoutTimes(t *testing.T) {
+	var with, without, outcomes int
+	for seed := *firstDrawn; seed < *firstDrawn+*drawnPrograms; seed++ {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			p := drawProgram(seed)
+			found, runs := searchedTest(p.test).search(t, p.cfg, p.bounds)
+			want, timedRuns := searchedTest(p.test).withTimes().search(t, p.cfg, p.bounds)
+			t.Logf("%d outcomes, in %d runs without times and %d with them: %v", len(want), runs, timedRuns, p)
+			require.Equal(t, want, found)
+			with, without, outcomes = with+timedRuns, without+runs, outcomes+len(want)
+		})
+	}
+	t.Logf("%d programs have %d outcomes; %d runs with times, and %d without", *drawnPrograms, outcomes, with, without)
+}
