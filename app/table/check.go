@@ -50,10 +50,15 @@ func (t *Table[R]) findStray(ctx context.Context, r app.Reader, ix Index[R], ent
 		return nil, err
 	}
 	var stray []app.KV
+	wanted := map[string]entrySet{} // by record, whose keys are computed once
 	for _, entry := range entries {
-		if _, wanted, err := t.target(ix, entry, records); err != nil {
-			return nil, err
-		} else if !wanted.has(entry.Key) {
+		record := string(entry.Value)
+		if wanted[record] == nil {
+			if _, wanted[record], err = t.target(ix, entry, records); err != nil {
+				return nil, err
+			}
+		}
+		if !wanted[record].has(entry.Key) {
 			stray = append(stray, entry)
 		}
 	}

@@ -63,11 +63,11 @@ var mistakes = []mistake{
 	},
 	{
 		"an outdated tag kept by a repair", "TagsBesideRepair", "check.go",
-		"!wanted.has(entry.Key)", "len(wanted) == 0",
+		"!wanted[record].has(entry.Key)", "len(wanted[record]) == 0",
 	},
 	{
 		"an outdated alias kept after a drop", "AliasesBesideDrop", "check.go",
-		"!wanted.has(entry.Key)", "len(wanted) == 0",
+		"!wanted[record].has(entry.Key)", "len(wanted[record]) == 0",
 	},
 	{
 		"only the first alias checked for its owner", "AliasesBesideBuild", "write.go",

@@ -14,7 +14,7 @@ import (
 const (
 	// maxBatchSize is the size to which batches grow while they find nothing to mend.
 	maxBatchSize = 1024
-	// maxBatchBytes is the amount that a batch may read without making the next batch smaller.
+	// maxBatchBytes is the amount that a batch of over batchSize keys may read without making the next batch smaller.
 	maxBatchBytes = 1 << 20
 	// maxConflicts is the number of conflicts in a row, without progress, after which a transaction is not repeated.
 	maxConflicts = 100
@@ -37,7 +37,8 @@ type stall struct {
 	// conflicts counts the lost conflicts, and failed is set after any other error.
 	conflicts int
 	failed    bool
-	// wrong is the lowest number of wrong entries that a batch of one key has found, or 0.
+	// first is the highest key in which a batch of one key has found wrong entries, and wrong their lowest number.
+	first []byte
 	wrong int
 }
 
@@ -47,8 +48,8 @@ func (p *pace) succeeded() {
 	p.stall = stall{}
 	switch s := p.step; {
 	case s.bytes > maxBatchBytes:
-		p.size = max(s.examined/2, 1)
-	case !s.full, s.bytes > maxBatchBytes/2:
+		p.size = min(max(s.examined/2, batchSize), 2*s.examined)
+	case !s.full, s.bytes > maxBatchBytes/2 && s.examined >= batchSize:
 	case s.wrong() == 0:
 		p.size = min(2*s.examined, maxBatchSize)
 	default:
@@ -77,12 +78,13 @@ func (p *pace) failed(err error) (repeat bool) {
 	return repeat
 }
 
-// lostConflict is failed for a conflict. Two kinds of conflict are progress: another build has moved the position, or
-// a writer has mended one of a record's many entries.
+// lostConflict is failed for a conflict. Three kinds of conflict are progress: another build has moved the position, a
+// writer has mended one of a record's many entries, or a writer has deleted the first key.
 func (p *pace) lostConflict() (repeat bool) {
 	s := &p.stall
-	if wrong := p.step.wrong(); p.size == 1 && wrong > 0 && (s.wrong == 0 || wrong < s.wrong) {
-		s.wrong, s.conflicts = wrong, 0
+	wrong := p.step.wrong()
+	if p.size == 1 && wrong > 0 && (wrong < s.wrong || bytes.Compare(p.step.first, s.first) > 0) {
+		s.first, s.wrong, s.conflicts = p.step.first, wrong, 0
 	}
 	if s.conflicts > 0 {
 		p.size = max(p.size/2, 1)

@@ -15,6 +15,8 @@ type step struct {
 	from, next tableformat.Position
 	// stray has the stored entries that match no record, and missing the entries that records lack.
 	stray, missing []app.KV
+	// first is the first key that the batch has examined.
+	first []byte
 	// examined counts the entries or records, and bytes the size of all that was read.
 	examined, bytes int
 	// full is set if the batch has stopped for its size, and not at the end of its space.
@@ -42,7 +44,7 @@ func (t *Table[R]) examine(ctx context.Context, r app.Reader, ix Index[R], size 
 	if err != nil || len(found) == 0 {
 		return err
 	}
-	s.examined, s.bytes = len(found), sizeOf(found)
+	s.first, s.examined, s.bytes = found[0].Key, len(found), sizeOf(found)
 	if inEntries {
 		s.stray, err = t.findStray(ctx, metered{r, &s.bytes}, ix, found)
 	} else {

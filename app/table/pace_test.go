@@ -256,3 +256,51 @@ func TestSearchStoredEnd(t *testing.T) {
 		w.requireReady("city")
 	})
 }
+
+// A consumer deletes the oldest record, so each batch loses a conflict, and each on another record.
+func TestBuildOutlastsAQueueConsumer(t *testing.T) {
+	run(t, func(w world) {
+		w.fill(bare, 1000)
+		w.pastWait(withCity, cities, catalogKey)
+		far := w.with("far")
+		w.Script("delay by=1s verb=Prewrite client=far times=100000")
+		w.NoErr(w.during(func() error { return far.build(withCity) }, 400*time.Millisecond,
+			func(n int) txnFunc { return del(withCity, fmt.Sprintf("%06d", n-1)) }))
+		w.requireReady("city")
+	})
+}
+
+// Smaller batches would take more round trips, and could not outrun writers.
+func TestLargeRecordsKeepTheUsualBatchSize(t *testing.T) {
+	run(t, func(w world) {
+		var records []rec
+		for i := range 4 * 128 {
+			records = append(records, rec{ID: fmt.Sprint(i), City: "a", Email: strings.Repeat("x", 10_000)})
+		}
+		w.do(put(bare, records...))
+		w.pastWait(withCity, cities, catalogKey)
+		batches := 0
+		w.NoErr(withCity.Build(w.ctx, w.db, table.BuildOptions{OnProgress: func(table.Progress) { batches++ }}))
+		require.LessOrEqual(w, batches, 5)
+	})
+}
+
+// A page or a batch computes the keys of a record once, however many of its entries it has.
+func TestKeysOfARecordAreNotComputedForEachEntry(t *testing.T) {
+	run(t, func(w world) {
+		calls := 0
+		counted := declare(table.SortedEach(tuple.Space(cities), func(rec) (keys [][]byte) {
+			calls++
+			for i := range 100 {
+				keys = append(keys, cities.Key(fmt.Sprint(i)))
+			}
+			return keys
+		}))
+		w.do(put(counted, rec{ID: "1"}))
+		calls = 0
+		records, _, err := counted.Page(w.ctx, w.snapshot(), table.Query{Range: cities.Range(), Limit: 100})
+		w.NoErr(errors.Join(err, w.check(counted)))
+		require.Len(w, records, 1)
+		require.Equal(w, 3, calls)
+	})
+}

@@ -147,10 +147,17 @@ func (t *Table[R]) Page(ctx context.Context, r app.Reader, q Query) (records []R
 		}
 	}
 	records = make([]R, 0, len(found))
+	seen := map[string]entrySet{} // the records with several entries, whose keys are computed once
 	for _, kv := range found {
+		if t.isSecondary(ix) && seen[string(kv.Value)].has(kv.Key) {
+			continue
+		}
 		record, entries, err := t.follow(r, ix, kv, targets)
 		if err != nil {
 			return nil, "", err
+		}
+		if len(entries) > 1 {
+			seen[string(kv.Value)] = entries
 		}
 		if !slices.ContainsFunc(entries, func(other []byte) bool { return q.precedes(other, kv.Key) }) {
 			records = append(records, record)
@@ -173,8 +180,8 @@ const scanPage = 255
 // Scan returns a sequence of the records of a query. It reads page by page as the loop advances, and can fail like
 // [Table.Page]. An error is the last item of the sequence.
 //
-// In a transaction, only later pages show the writes of the loop's body. A record that the body moves ahead in the
-// range can therefore appear again.
+// In a transaction, only later pages show the writes of the loop's body. A record can therefore appear again if the
+// body moves it ahead in the range, or removes the one of its keys at which it was found.
 func (t *Table[R]) Scan(ctx context.Context, r app.Reader, q Query) iter.Seq2[R, error] {
 	return func(yield func(R, error) bool) {
 		page, left := q, cmp.Or(q.Limit, math.MaxInt)
