@@ -31,7 +31,8 @@ func (t *Txn) changeTables(change func(*tableWrites)) error {
 }
 
 // LockBeforeAdvance declares that an optimistic transaction reads keys in order to write them. If it becomes
-// pessimistic, [Txn.Advance] fails while one of these keys is written and not locked.
+// pessimistic, [Txn.Advance] fails while one of these keys is written and not locked, and so does a lock of that key
+// with a newer [LockAt].
 func (Access) LockBeforeAdvance(t *Txn, keys [][]byte) error {
 	return t.changeTables(func(w *tableWrites) {
 		for _, key := range keys {
@@ -40,15 +41,16 @@ func (Access) LockBeforeAdvance(t *Txn, keys [][]byte) error {
 	})
 }
 
-// checkTableLocks fails if an advance of the read timestamp would let a table's write overwrite a version that it has
-// not read. The entries of that version would then stay in the indexes. The caller has entered the guard as a writer.
-func (t *Txn) checkTableLocks(op string) error {
+// checkTableLocks fails if a newer timestamp for the keys that moves selects would let a table's write overwrite a
+// version that it has not read. The entries of that version would then stay in the indexes. The caller has entered the
+// guard as a writer.
+func (t *Txn) checkTableLocks(op string, moves func(key []byte) bool) error {
 	if t.tables == nil {
 		return nil
 	}
 	for _, key := range t.tables.unlocked {
 		_, written := t.buffer.Entry(key)
-		if written && !withSession(&t.locks, func(s *pessimistic.Session) bool { return s.Granted(key) }) {
+		if written && moves(key) && !withSession(&t.locks, func(s *pessimistic.Session) bool { return s.Granted(key) }) {
 			e := misuse(op, "transaction", "it wrote to a table before it became pessimistic, so Error.Key is not "+
 				"locked and an index could become wrong; set Pessimistic before the first write to a table")
 			e.Key = bytes.Clone(key)

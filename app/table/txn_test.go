@@ -12,6 +12,7 @@ import (
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/table"
 	"github.com/tikvx/tikvx/app/tuple"
+	"github.com/tikvx/tikvx/ports"
 )
 
 // slowRead starts a read of the transaction after a delay, and returns a function that waits for its end.
@@ -101,6 +102,40 @@ func TestAdvanceFailsAfterAnUnlockedWrite(t *testing.T) {
 		require.ErrorContains(w, err, "set Pessimistic before the first write to a table")
 		require.Equal(w, ids.Key("1"), w.keyOf(err))
 		require.ErrorIs(w, errorOf(tx.Commit(w.ctx)), app.ErrConflict)
+	})
+}
+
+// A newer LockAt would replace the check for the rival's write, as Advance would.
+func TestLockAtFailsAfterAnUnlockedWrite(t *testing.T) {
+	run(t, func(w world) {
+		w.given(full, rec{ID: "1", Email: "x"})
+		tx := w.begin(inOrder(put(full, rec{ID: "1", Email: "y"}), becomePessimistic))
+		w.do(put(full, rec{ID: "1", Email: "z"}))
+		lockAt := func(key []byte, at ports.Timestamp) error {
+			return errorOf(tx.Lock(w.ctx, [][]byte{key}, app.LockAt(at)))
+		}
+		now := w.snapshot().TS()
+		require.ErrorIs(w, lockAt(ids.Key("1"), now), app.ErrMisuse)
+		require.ErrorIs(w, lockAt(ids.Key("1"), tx.StartTS()), app.ErrConflict)
+		w.NoErr(errors.Join(lockAt(ids.Key("2"), now), tx.Rollback(w.ctx)))
+	})
+}
+
+// The first run is too slow, and a rival takes its expired lock. Its read after Advance would meet a mismatch.
+func TestAdvanceAfterTheLocksHaveExpiredIsRetried(t *testing.T) {
+	run(t, func(w world) {
+		w.given(full, rec{ID: "1", City: "a"})
+		runs := 0
+		ctx, cancel := context.WithTimeout(w.ctx, time.Hour)
+		defer cancel()
+		w.NoErr(w.db.Update(ctx, inOrder(put(full, rec{ID: "1", City: "b"}), func(context.Context, *app.Txn) error {
+			if runs++; runs == 1 {
+				time.Sleep(100 * time.Second)
+				w.do(put(full, rec{ID: "1", City: "c"}))
+			}
+			return nil
+		}, advance, func(ctx context.Context, tx *app.Txn) error { return full.Check(ctx, tx) }), app.Pessimistic()))
+		require.Equal(w, 2, runs)
 	})
 }
 

@@ -27,6 +27,17 @@ func (t *commonParams) tooLate() sm.Failure {
 	}
 }
 
+// CheckWithin returns the failure of a transaction that can no longer meet [Params].Within because PD has issued the
+// timestamp current. Otherwise it returns nil.
+func CheckWithin(startTS ports.Timestamp, within time.Duration, current ports.Timestamp) *sm.Failure {
+	t := commonParams{startTS: startTS, within: within}
+	if current <= t.latestCommitTS() {
+		return nil
+	}
+	f := t.tooLate()
+	return &f
+}
+
 // heartbeatLimit returns the limit after which the commit sends no heartbeats, or 0. It applies only to a prewrite
 // that cannot have committed. A commit_ts that PD or the stores have chosen may be in time, however slow the commit is.
 func (c *Commit) heartbeatLimit() time.Duration {
