@@ -202,7 +202,9 @@ func (s *session) settle(p *pass, j job, report *runReport, w *worker) (*Result,
 	case len(s.pool) == 0:
 		return s.runJob(p, j)
 	case report == nil:
-		return w.failure(), nil
+		return w.failure(j), nil
+	case report.Failure != "":
+		s.dismissWorkers() // the watchdog needs a minute to confirm a deadlock while goroutines wait for processes
 	case w.verified && s.knownFindings[report.Findings] && (p == nil || report.Steps <= len(p.longest)):
 		r := report.result()
 		s.totals.add(r)
@@ -212,7 +214,6 @@ func (s *session) settle(p *pass, j job, report *runReport, w *worker) (*Result,
 	switch {
 	case r.Failed() || r.failedT:
 	case report.Failure != "":
-		w.stop()
 		return workerFailure("a run with seed %#x has failed in a worker, but not in the test's own process:\n%s\n%s",
 			j.Seed, report.Failure, w.describeEnd()), nil
 	case r.Hash != report.Hash:
@@ -230,9 +231,9 @@ func workerFailure(format string, args ...any) *Result {
 }
 
 // failure returns the result of a run that a worker has not finished.
-func (w *worker) failure() *Result {
+func (w *worker) failure(j job) *Result {
 	if w.verified {
-		return workerFailure("a worker has ended during a run: %s", w.describeEnd())
+		return workerFailure("a worker has ended during a run with seed %#x: %s", j.Seed, w.describeEnd())
 	}
 	return workerFailure("a worker has ended before it finished a run; in a process of its own, the test must reach "+
 		"this call under the same name, and without the runs of earlier calls: %s", w.describeEnd())

@@ -166,12 +166,6 @@ func (w *worker) receive(message []byte) error {
 // send sends an order. That fails only if the worker has ended, which reports shows.
 func (w *worker) send(o order) { _ = w.orders.Encode(o) }
 
-// stop lets the worker run the rest of the test, and waits for its end.
-func (w *worker) stop() {
-	w.send(order{})
-	<-w.reports
-}
-
 // describeEnd says how the worker has ended, and what it has printed.
 func (w *worker) describeEnd() string {
 	how := "exit status 0"

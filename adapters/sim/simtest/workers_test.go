@@ -13,6 +13,7 @@ import (
 	"regexp"
 	"runtime"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -67,6 +68,16 @@ var subjects = map[string]func(*testing.T){
 	"panics": inWorker(func(*World) { go panic("in a goroutine"); select {} }),
 	"renamed": func(t *testing.T) {
 		t.Run(fmt.Sprint(os.Getpid()), func(t *testing.T) { Run(t, sim.Config{}, func(*World, *app.Client) {}) })
+	},
+	"deadlocks": func(t *testing.T) {
+		Run(t, sim.Config{}, func(w *World, _ *app.Client) {
+			if w.Seed() == 9 {
+				var mu sync.Mutex
+				for range 2 {
+					mu.Lock()
+				}
+			}
+		})
 	},
 	"collects": func(t *testing.T) {
 		seen := false
@@ -160,10 +171,11 @@ func runSubject(t *testing.T, subject string, args ...string) (output, transcrip
 }
 
 func TestSearchIsTheSameWithAnyNumberOfWorkers(t *testing.T) {
-	for subject, want := range map[string]string{
-		"search":        `\d{3} sequences of decisions passed(?s:.*)\nPASS`,
-		"failed search": `the value is \S*cba(?s:.*)run \d{3} of the exhaustive search`,
-	} {
+	cases := map[string]string{"failed search": `the value is \S*cba(?s:.*)run \d{3} of the exhaustive search`}
+	if !testing.Short() {
+		cases["search"] = `\d{3} sequences of decisions passed(?s:.*)\nPASS`
+	}
+	for subject, want := range cases {
 		output, transcripts := runSubject(t, subject)
 		require.Regexp(t, want, output)
 		require.NotContains(t, output, "without workers")
@@ -204,14 +216,18 @@ func TestWorkersFindTheirCallInAnySubtest(t *testing.T) {
 }
 
 func TestWorkerThatFailsOrDiesFailsTheTest(t *testing.T) {
-	for subject, want := range map[string]string{
+	cases := map[string]string{
 		"fails":    "seed 0x1 has failed in a worker, but not in the test's own process.*only here.*last words",
 		"exits":    "a worker has ended.*exit status 3.*last words",
 		"panics":   "a worker has ended.*last words.*panic: in a goroutine",
 		"renamed":  "under the same name.*exit status 0",
 		"collects": "the test has failed in a worker.*omit the flag.*after the runs",
-	} {
-		output, transcripts := runSubject(t, subject)
+	}
+	if !testing.Short() { // the watchdog takes seconds, but must not take its whole minute
+		cases["deadlocks"] = "stopped with seed 0x9.*waits here for a mutex"
+	}
+	for subject, want := range cases {
+		output, transcripts := runSubject(t, subject, "-test.timeout=50s")
 		require.Regexp(t, "(?s)"+want+".*--- FAIL", output)
 		require.Empty(t, transcripts)
 	}
