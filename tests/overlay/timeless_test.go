@@ -180,22 +180,24 @@ func TestSearchStartsOverAtEachUseOfTime(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) { requireReached(t, sim.Config{}, "true", besideAWriter(task)) })
 	}
-	t.Run("after the tasks", func(t *testing.T) {
-		requireReached(t, sim.Config{}, "true", func(w *simtest.World, db *app.Client) string {
-			besideAWriter(reader)(w, db)
-			return fmt.Sprint(time.Now().Hour() > 0)
-		})
+}
+
+func TestSearchStartsOverAtAClockInTheFinalChecks(t *testing.T) {
+	requireReached(t, sim.Config{}, "true", func(w *simtest.World, db *app.Client) string {
+		besideAWriter(reader)(w, db)
+		return fmt.Sprint(time.Now().Hour() > 0)
 	})
-	t.Run("a TTL", func(t *testing.T) {
-		requireReached(t, sim.Config{RawKeys: true}, "-", func(w *simtest.World, db *app.Client) (seen string) {
-			w.Go("t", func(ctx context.Context) error {
-				_, err := db.Raw(app.Atomic()).PutIfAbsent(ctx, []byte("x"), []byte("1"), app.TTL(time.Minute))
-				seen = valueOrClass(db.Raw().Get(ctx, []byte("x")))
-				return err
-			})
-			w.Wait()
-			return seen
+}
+
+func TestSearchStartsOverAtATTL(t *testing.T) {
+	requireReached(t, sim.Config{RawKeys: true}, "-", func(w *simtest.World, db *app.Client) (seen string) {
+		w.Go("t", func(ctx context.Context) error {
+			_, err := db.Raw(app.Atomic()).PutIfAbsent(ctx, []byte("x"), []byte("1"), app.TTL(time.Minute))
+			seen = valueOrClass(db.Raw().Get(ctx, []byte("x")))
+			return err
 		})
+		w.Wait()
+		return seen
 	})
 }
 
