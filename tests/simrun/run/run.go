@@ -298,9 +298,11 @@ func (r *simulation) step(t *load.Task, limit time.Duration) {
 	if retries.metLock && limit > 0 {
 		limit += standstill
 	}
+	// The final steps use clients whose knobs may limit a transaction to less time than the step has.
+	tooOld := errors.Is(err, app.ErrTxnTooOld) && took >= r.knobs.MaxCommitAge
 	switch {
 	case limit == 0 || errors.Is(err, app.ErrTxnAborted) && (r.profile.faults != 0 || r.knobs.LockTTL < shortLockTTL):
-	case err != nil:
+	case err != nil && !tooOld:
 		r.failf("%s failed in a run in which every step must succeed: %v", t.Name, err)
 	case took > limit+r.observer.flushWaits.since(began)+retries.longestBackoff:
 		r.failf("%s needed %v, which exceeds the step timeout", t.Name, took)

@@ -90,9 +90,10 @@ func TestTraceChangesNothing(t *testing.T) {
 }
 
 // In the first seed, a stuck store drops four attempts of a rollback before Close. In the second, a region's peers
-// change while a call backs off from its busy leader. In the third, a repeated commit finds no lock while PD is silent.
+// change while a call backs off from its busy leader. In the third, a final step dials a moved store's old address for
+// longer than its client's MaxCommitAge.
 func TestSeedsOfLongRetries(t *testing.T) {
-	for _, seed := range fewer(1, 20270102072, 20270102242, 777122) {
+	for _, seed := range fewer(1, 20270102072, 20270102242, 31500126) {
 		require.Empty(t, run.Seed(seed, nil).Wrong, "seed %d", seed)
 	}
 }
