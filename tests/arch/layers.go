@@ -134,7 +134,7 @@ var layers = []layer{
 	// simtest registers flags in test binaries, so it is not a library layer.
 	{name: "simtest", folders: []string{"adapters/sim/simtest"},
 		imports: []string{"ports", "core", "app", "sim", "sim/kernel", "sim/message", "sim/mvcc", "sim/network", "sim/view",
-			"sim/hostnet", "textfile", "tuplecodec"},
+			"sim/choose", "sim/hostnet", "textfile", "tuplecodec"},
 		isTestSupport: true},
 	{name: "sim/serve", folders: []string{"adapters/sim/serve"}, imports: []string{"ports", "wire", "sim", "sim/view"},
 		modules: []string{kvproto, grpc}, library: true},
