@@ -13,6 +13,7 @@ import (
 
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
+	"github.com/tikvx/tikvx/app"
 )
 
 // inBackground returns a test whose host runs functions that no request depends on.
@@ -175,5 +176,125 @@ func TestCycleOutsideHostsMayEndWithTheContext(t *testing.T) {
 		}()
 		time.AfterFunc(time.Second, func() { mu.Lock(); defer mu.Unlock() })
 		time.Sleep(3 * time.Second)
+	})
+}
+
+// slowJobs returns a test whose host hands read locks to jobs of twenty seconds, beside a writer and other functions.
+func slowJobs(others ...func()) func(*simtest.World) {
+	job := func(db *app.Client) {
+		for range 4 {
+			ctx, cancel := context.WithTimeout(context.Background(), 40*time.Second)
+			_, _ = db.Get(ctx, []byte("k"))
+			cancel()
+			time.Sleep(5 * time.Second)
+		}
+	}
+	return func(w *simtest.World) {
+		w.Host("app", func(context.Context) error {
+			db := w.Client("app")
+			var settings sync.RWMutex
+			time.AfterFunc(time.Second, func() { settings.Lock(); defer settings.Unlock() })
+			for _, f := range others {
+				go f()
+			}
+			for {
+				settings.RLock()
+				go func() {
+					defer settings.RUnlock()
+					job(db)
+				}()
+				time.Sleep(3 * time.Second)
+			}
+		})
+		w.Go("user", func(context.Context) error { time.Sleep(10 * time.Second); return nil })
+	}
+}
+
+// tryWithFault returns the first two runs of a test that a class of faults strikes.
+func tryWithFault(t *testing.T, class sim.Fault, test func(*simtest.World)) (struck []*simtest.Result) {
+	for seed := uint64(0); len(struck) < 2; seed++ {
+		require.Less(t, seed, uint64(200), "too few runs have met %v", class)
+		r := simtest.Try(t, sim.Config{Faults: sim.FaultsOf(class)}, seed, testOf(test))
+		if r.Counts[class] > 0 {
+			struck = append(struck, r)
+		}
+	}
+	return struck
+}
+
+func TestSuspensionDoesNotCountTowardsADeadlock(t *testing.T) {
+	for _, r := range tryWithFault(t, sim.FaultSuspension, slowJobs()) {
+		require.Empty(t, r.Failures)
+	}
+}
+
+func TestStallsDoNotCountTowardsADeadlock(t *testing.T) { requirePasses(t, onlyStalls, 20, slowJobs()) }
+
+func TestDeadlockIsFoundAfterASuspension(t *testing.T) {
+	deadlock := func() {
+		var file, index sync.Mutex
+		go lockNested(&file, time.Second, &index)
+		lockNested(&index, time.Second, &file)
+	}
+	for _, r := range tryWithFault(t, sim.FaultSuspension, slowJobs(deadlock)) {
+		require.True(t, r.Failed())
+		require.Contains(t, r.Failures[0].Text, "each other's mutexes")
+	}
+}
+
+// handOver takes a read lock, which another goroutine unlocks a millisecond later.
+func handOver(mu *sync.RWMutex) {
+	mu.RLock()
+	time.AfterFunc(time.Millisecond, mu.RUnlock)
+	time.Sleep(time.Second)
+}
+
+// lockLater returns a function that takes a write lock after some time.
+func lockLater(mu *sync.RWMutex, d time.Duration) func() {
+	return func() {
+		time.Sleep(d)
+		mu.Lock()
+		defer mu.Unlock()
+	}
+}
+
+// The writer waits only for the export. The job's RUnlock could also have ended the export's read lock.
+func TestGuessedReaderIsNoEvidenceOfADeadlock(t *testing.T) {
+	requirePasses(t, sim.Config{}, 2, func(w *simtest.World) {
+		var settings sync.RWMutex
+		export := func() {
+			settings.RLock()
+			defer settings.RUnlock()
+			time.Sleep(3 * time.Minute)
+		}
+		inBackground(export, lockLater(&settings, 1500*time.Millisecond), func() {
+			time.Sleep(time.Millisecond)
+			for {
+				handOver(&settings)
+			}
+		})(w)
+	})
+}
+
+func TestReadLockAfterAGuessIsEvidenceOfADeadlock(t *testing.T) {
+	var settings sync.RWMutex
+	requireDeadlock(t, lockLater(&settings, 2*time.Second), func() {
+		go func() {
+			settings.RLock()
+			defer settings.RUnlock()
+			select {}
+		}()
+		time.Sleep(time.Millisecond)
+		handOver(&settings)
+		lockNested(settings.RLocker(), 2*time.Second, settings.RLocker())
+	})
+}
+
+func TestOnlyReaderIsNoGuess(t *testing.T) {
+	var settings sync.RWMutex
+	requireDeadlock(t, lockLater(&settings, 500*time.Millisecond), func() {
+		settings.RLock()
+		handOver(&settings)
+		settings.RLock()
 	})
 }

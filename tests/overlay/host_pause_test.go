@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 )
 
@@ -66,5 +68,74 @@ func TestPauseFindsACheckBeforeAnAct(t *testing.T) {
 		require.NotEmpty(t, failed, name)
 		small := simtest.Shrink(t, onlyStalls, failed[0].Transcript, 200, testOf(test))
 		require.Regexp(t, `box-office/goroutine\S* pauses for \S+ at host_pause_test.go:\d+`, small.String(), name)
+	}
+}
+
+// spinLock is a lock whose waiters spin.
+type spinLock struct{ lock, unlock func() }
+
+func TestPauseOfASpinLocksHolderEnds(t *testing.T) {
+	for name, newLock := range map[string]func() spinLock{
+		"Gosched": func() spinLock {
+			var state int32 // the functions of package atomic, unlike its methods, are no steps of a spin
+			return spinLock{func() {
+				for !atomic.CompareAndSwapInt32(&state, 0, 1) {
+					runtime.Gosched()
+				}
+			}, func() { atomic.StoreInt32(&state, 0) }}
+		},
+		"CompareAndSwap": func() spinLock {
+			var locked atomic.Bool
+			return spinLock{func() {
+				for !locked.CompareAndSwap(false, true) {
+				}
+			}, func() { locked.Store(false) }}
+		},
+	} {
+		stalls := 0
+		for seed := range uint64(6) {
+			var hits atomic.Int64
+			l := newLock()
+			count := func() {
+				for range 5 {
+					time.Sleep(100 * time.Millisecond)
+					l.lock()
+					hits.Add(1)
+					l.unlock()
+				}
+			}
+			r := simtest.Try(t, onlyStalls, seed, testOf(func(w *simtest.World) {
+				w.Go("user", func(context.Context) error { time.Sleep(time.Second); return nil })
+				inBackground(count, count)(w)
+			}))
+			require.Empty(t, r.Failures, name)
+			require.EqualValues(t, 10, hits.Load(), name)
+			stalls += int(r.Counts[sim.FaultStall])
+		}
+		require.Positive(t, stalls, name)
+	}
+}
+
+// A waiter that spins during a pause gets the lock afterwards, and then deadlocks with the former holder.
+func TestDeadlockIsFoundAfterASpin(t *testing.T) {
+	failed := trySeeds(t, onlyStalls, 6, func(w *simtest.World) {
+		var spun, file, index sync.Mutex
+		var hits atomic.Int64
+		countAndLock := func(outer, inner *sync.Mutex) func() {
+			return func() {
+				for !spun.TryLock() {
+					runtime.Gosched()
+				}
+				hits.Add(1)
+				spun.Unlock()
+				lockNested(outer, time.Second, inner)
+			}
+		}
+		w.Go("user", func(context.Context) error { time.Sleep(time.Second); return nil })
+		inBackground(countAndLock(&file, &index), countAndLock(&index, &file))(w)
+	})
+	require.Len(t, failed, 6)
+	for _, r := range failed {
+		require.Contains(t, r.Failures[0].Text, "each other's mutexes")
 	}
 }

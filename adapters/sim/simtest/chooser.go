@@ -79,19 +79,3 @@ func (s *runChooser) decide(site sim.Site, n int) int {
 	}
 	return value
 }
-
-// divergence compares two runs that should be identical, and describes their first difference.
-func divergence(one, two *Result) (string, bool) {
-	for i := range min(len(one.choices), len(two.choices)) {
-		if a, b := one.choices[i], two.choices[i]; a != b {
-			return fmt.Sprintf("decision %d differs: %v, then %v; world %016x, then %016x", i, a, b, a.hash, b.hash), true
-		}
-	}
-	if len(one.choices) != len(two.choices) {
-		return fmt.Sprintf("%d decisions, then %d", len(one.choices), len(two.choices)), true
-	}
-	if one.Hash != two.Hash {
-		return fmt.Sprintf("the worlds differ after the last decision: %016x, then %016x", one.Hash, two.Hash), true
-	}
-	return "", false
-}

@@ -19,18 +19,24 @@ const cycleCheckInterval = time.Second
 // before the end of a start would hide that.
 func (hs *hosts) checkDeadlock() bool {
 	w := hs.w
-	if len(w.failures) > 0 || !hs.hasCycle(deadlockTime) {
+	if len(w.failures) > 0 || !hs.isDeadlocked() {
 		return false
 	}
 	w.fail("stuck", "goroutines of a host have waited for each other's mutexes for %v", deadlockTime)
 	w.reportMutexWaiters()
-	w.aborted = true
+	hs.deadlocked, w.aborted = true, true
 	return true
 }
 
 // isUndecided reports whether a cycle that existed at the given time is still there, but is no deadlock yet.
 func (hs *hosts) isUndecided(since ports.Instant) bool {
-	return len(hs.w.failures) == 0 && hs.hasCycle(hs.w.sim.Now().Sub(since)) && !hs.hasCycle(deadlockTime)
+	return len(hs.w.failures) == 0 && hs.hasCycle(hs.w.sim.Now().Sub(since)) && !hs.isDeadlocked()
+}
+
+// isDeadlocked reports whether a cycle has lasted for deadlockTime since the last stall at a call or suspension. Such a
+// fault may have stopped the goroutine that ends the cycle.
+func (hs *hosts) isDeadlocked() bool {
+	return hs.w.sim.Now().Sub(hs.w.faults.standstillEnd) >= deadlockTime && hs.hasCycle(deadlockTime)
 }
 
 // awaitCycles is called when the test has ended. It lets time pass until the current cycles have ended, or fail the

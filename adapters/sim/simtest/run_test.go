@@ -185,6 +185,7 @@ func TestDivergingRunsAreReported(t *testing.T) {
 	out.failed(t, r)
 	require.Equal(t, "diverged", r.Failures[0].Kind)
 	require.Regexp(t, `^decision \d+ differs: `, r.Failures[0].Text)
+	require.Regexp(t, `first run:  t=\S+ t → PD: Timestamp\n  second run: t=\S+ t → PD: Timestamp$`, r.Failures[0].Text)
 	run.report(r)
 	require.Contains(t, out.String(), "diverged: ")
 

@@ -25,7 +25,9 @@ func (f *appFaults) maybeStall(c *call, at opportunity) {
 	d, strikes := draw(f, at, durations...)
 	if strikes {
 		f.count(sim.FaultStall, "%s stands still for %v %s its %s", c.actor.lane, d, at.point, c.op)
-		f.stand(c.actor, f.lasts(d))
+		until := f.lasts(d)
+		f.standstillEnd = max(f.standstillEnd, until)
+		f.stand(c.actor, until)
 	}
 }
 
@@ -104,6 +106,7 @@ func (f *appFaults) suspend(c *client, until ports.Instant) {
 	d := until.Sub(f.w.sim.Now())
 	f.countFor("", sim.FaultSuspension, "%s is suspended for %v, while GC runs", c.name, d.Round(time.Second))
 	c.suspendedUntil = until
+	f.standstillEnd = max(f.standstillEnd, until)
 	f.lasts(d + recoveryTime)
 	c.uplink.Cut()
 	c.uplink.HoldTimers(until)

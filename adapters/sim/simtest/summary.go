@@ -17,6 +17,8 @@ type summary struct {
 	// storySites has the call site of each line of story, as sites has found it.
 	storySites []string
 	sites      callSites
+	// sent, if set, keeps the clients' requests.
+	sent *sentLog
 	// others also receive the events: the log for a picture, and a Config.Trace that is a recorder.
 	others []view.Recorder
 }
@@ -35,6 +37,7 @@ func (s *summary) record(e view.Event) {
 	}
 	s.txns.Record(e)
 	s.raw.Record(e)
+	s.sent.addRequest(e)
 	switch e.Kind {
 	case view.Fault, view.Cluster, view.Message, view.Hold, view.Failure:
 		line, _, _ := strings.Cut(e.String(), "\n")

@@ -41,6 +41,11 @@ type simGoroutine struct {
 	// locks counts the goroutine's chances to yield at the virtual time lockedAt.
 	locks    int
 	lockedAt int64
+	// spins counts its calls of CountSpin at the virtual time spunAt.
+	spins  int
+	spunAt int64
+	// stalledUntil is the virtual time until which the simulation holds it up; see [SimRun.SetStall].
+	stalledUntil int64
 	// start is nil unless the goroutine belongs to a host. semaphore is the last one for which it has then waited.
 	start     *SimStart
 	semaphore *uint32

@@ -31,8 +31,10 @@ type simClaim struct {
 	onHost bool
 	// abandoned is set if the simulation has ended the goroutine.
 	abandoned bool
-	grant     uint32
-	next      *simClaim
+	// guessed is set if it is not known which goroutine holds this read lock; see [simRun.markGuesses].
+	guessed bool
+	grant   uint32
+	next    *simClaim
 }
 
 // list returns the list that has the claims on a mutex, oldest first, among others.
@@ -148,6 +150,7 @@ func (r *simRun) unlock(l simLock) {
 	}
 	if c != nil {
 		*r.link(l, c) = c.next
+		r.markGuesses(c)
 	}
 	if c == nil || c.state == simHeld {
 		l.realUnlock()
@@ -156,6 +159,23 @@ func (r *simRun) unlock(l simLock) {
 		r.admit(l, true) // all waiting readers precede the next writer, as in Go
 	}
 	r.admit(l, false)
+}
+
+// markGuesses marks the remaining read locks that the caller's RUnlock may have ended in place of ended. A goroutine
+// without a read lock of its own can be unlocking for any reader.
+func (r *simRun) markGuesses(ended *simClaim) {
+	goroutine, _ := runtime.SimCaller()
+	handedOver := ended.goroutine != goroutine
+	if !ended.shared || !handedOver && !ended.guessed {
+		return
+	}
+	r.find(ended.simLock, func(c *simClaim) bool {
+		sameReader := c.goroutine == ended.goroutine
+		if c.shared && c.state == simHeld && (sameReader && ended.guessed || !sameReader && handedOver) {
+			c.guessed = true
+		}
+		return false
+	})
 }
 
 // unmatched reports whether an Unlock, which would end c, has lost its Lock to the simulation. That happens to a

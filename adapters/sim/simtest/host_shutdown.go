@@ -1,0 +1,50 @@
+package simtest
+
+import (
+	"slices"
+	"time"
+)
+
+// RequireCleanShutdown makes the end of the run shut the hosts down instead of killing them. They get SIGTERM and a
+// cancelled context, and the run fails unless their main functions return within 30 s, with or without an error.
+//
+// A goroutine that such a host leaves behind then fails the run as that of a task does; see [World.AllowLeaks]. That
+// check omits a host that calls os.Exit, and a run in which a fault has killed a host or a process.
+func (w *World) RequireCleanShutdown() {
+	defer w.sched.publish()
+	w.sched.enter()
+	w.cleanShutdown = true
+}
+
+// shutdownCheckInterval is the time between two looks at the hosts that are shutting down.
+const shutdownCheckInterval = 100 * time.Millisecond
+
+// shutDown implements [World.RequireCleanShutdown]. hs may be nil.
+func (hs *hosts) shutDown() {
+	if hs == nil || !hs.w.cleanShutdown || len(hs.w.failures) > 0 {
+		return
+	}
+	w := hs.w
+	hs.stopping = true
+	w.sim.Logf("## the hosts get SIGTERM")
+	signalled := map[*host]bool{}
+	for end := w.sim.Now().Add(terminationGrace); slices.ContainsFunc(hs.all, (*host).runs) && w.sim.Now() < end; {
+		for _, h := range hs.all {
+			if h.runs() && !signalled[h] { // a start that has just begun may not have called signal.Notify yet
+				signalled[h] = h.current.signal()
+			}
+		}
+		w.faults.stand(w.main, w.sim.Now().Add(shutdownCheckInterval))
+	}
+	for _, h := range hs.all {
+		if h.runs() {
+			w.failAt(h.started, "stuck", "%s has not returned %v after SIGTERM", h.machine.Name(), terminationGrace)
+		}
+	}
+	if len(w.failures) > 0 {
+		w.FailNow()
+	}
+}
+
+// runs reports whether the host's main function is running.
+func (h *host) runs() bool { return !h.current.process.killed && !h.current.returned }

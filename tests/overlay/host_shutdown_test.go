@@ -1,0 +1,112 @@
+//go:build overlay
+
+package overlay
+
+import (
+	"context"
+	"net/http"
+	"os"
+	"os/signal"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/simtest"
+)
+
+// shutDown returns a test that requires a clean shutdown of one host.
+func shutDown(main func(context.Context) error, allowed ...string) func(*simtest.World) {
+	return func(w *simtest.World) {
+		w.RequireCleanShutdown()
+		for _, function := range allowed {
+			w.AllowLeaks(function)
+		}
+		w.Host("app", main)
+	}
+}
+
+func awaitEvents() { <-make(chan string) }
+
+func leakOnChannel(ctx context.Context) error {
+	go awaitEvents()
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+func TestCleanShutdownFindsAHostsLeak(t *testing.T) {
+	for text, main := range map[string]func(context.Context) error{
+		"awaitEvents": leakOnChannel,
+		"for a mutex": func(ctx context.Context) error {
+			var mu sync.Mutex
+			mu.Lock()
+			go mu.Lock()
+			<-ctx.Done()
+			return nil
+		},
+	} {
+		failed := trySeeds(t, sim.Config{}, 1, shutDown(main))
+		require.Len(t, failed, 1, text)
+		require.Len(t, failed[0].Failures, 1, text)
+		require.Contains(t, failed[0].Failures[0].Text, text)
+		require.Contains(t, failed[0].Failures[0].Trace, "host_shutdown_test.go")
+		requirePasses(t, sim.Config{}, 1, func(w *simtest.World) { w.Host("app", main) })
+	}
+}
+
+func TestCleanShutdownAcceptsAnAllowedLeak(t *testing.T) {
+	requirePasses(t, sim.Config{}, 2, shutDown(leakOnChannel, "awaitEvents"))
+}
+
+func TestCleanShutdownNamesAHostThatDoesNotReturn(t *testing.T) {
+	failed := trySeeds(t, sim.Config{}, 1, shutDown(idle))
+	require.Len(t, failed, 1)
+	require.Equal(t, "app has not returned 30s after SIGTERM", failed[0].Failures[0].Text)
+}
+
+func TestCleanShutdownAcceptsAnExit(t *testing.T) {
+	requirePasses(t, sim.Config{}, 2, shutDown(func(ctx context.Context) error {
+		_ = leakOnChannel(ctx)
+		os.Exit(1)
+		return nil
+	}))
+}
+
+func TestCleanShutdownReachesAHostThatIsStillStarting(t *testing.T) {
+	requirePasses(t, sim.Config{}, 2, shutDown(func(context.Context) error {
+		time.Sleep(time.Second)
+		signals := make(chan os.Signal, 1)
+		signal.Notify(signals, syscall.SIGTERM)
+		<-signals
+		return nil
+	}))
+}
+
+// The replicas keep connections to each other, leave their clients open, and have a loop that ends late.
+func TestCorrectReplicasShutDownCleanly(t *testing.T) {
+	requirePasses(t, sim.Config{Faults: sim.AllFaults | sim.AppFaults}, 12, func(w *simtest.World) {
+		w.RequireCleanShutdown()
+		replica := func(peer string) func(context.Context) error {
+			return func(ctx context.Context) error {
+				db := w.Client("replica")
+				server := &http.Server{Addr: ":80", Handler: answer("ok")}
+				go func() { _ = server.ListenAndServe() }()
+				go func() {
+					for ctx.Err() == nil {
+						_, _ = db.Get(ctx, []byte("settings"))
+						_, _ = get("http://" + peer)
+						time.Sleep(3 * time.Second)
+					}
+				}()
+				<-ctx.Done()
+				return server.Shutdown(context.Background())
+			}
+		}
+		w.Host("a", replica("b"))
+		w.Host("b", replica("a"))
+		keepCalling(w, "http://a")
+	})
+}
