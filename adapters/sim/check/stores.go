@@ -105,6 +105,9 @@ type storeState struct {
 	probed    string
 	probedAt  ports.Instant
 	suspected bool
+	// unconfirmed is set until the end of a probe during which the store has responded. If that response belongs to a
+	// finished call, the client has not seen it, and still avoids the store.
+	unconfirmed bool
 }
 
 // regionQuery identifies a region lookup in PD.
@@ -280,8 +283,8 @@ func isResolvable(t *sim.Attempt, id ports.StoreID) bool {
 
 // isAlternative reports whether the client could have sent attempt t to peer p on this store instead.
 func (s *storeState) isAlternative(p ports.Peer, t *sim.Attempt) bool {
-	return p.Role == ports.RoleVoter && !p.Witness && s.healthy && t.Sent.Sub(s.since) > reactionTime &&
-		isResolvable(t, p.Store)
+	return p.Role == ports.RoleVoter && !p.Witness && s.healthy && !s.unconfirmed &&
+		t.Sent.Sub(s.since) > reactionTime && isResolvable(t, p.Store)
 }
 
 // checkDeadStore reports an attempt at a dead store if a better peer was available or the timeout is too long.
@@ -351,7 +354,7 @@ func (m *Stores) onServed(a *clientState, t *sim.Attempt) {
 		// The response may belong to a finished call, in which case the client continues to probe.
 		*s = storeState{
 			healthy: true, since: now, disturbedAt: s.disturbedAt, failedAt: s.failedAt,
-			suspected: s.suspected || s.probed != "",
+			suspected: s.suspected || s.probed != "", unconfirmed: s.unconfirmed || s.probed != "",
 		}
 	}
 	if isReplicaRead(t) {
@@ -472,6 +475,7 @@ func (m *Stores) Probing(c *sim.Client, to ports.Endpoint) {
 func (m *Stores) Probed(c *sim.Client, to ports.Endpoint, cause ports.CauseKind) {
 	a, now := m.stateOf(c), c.Now()
 	s := a.store(to.Store)
+	s.unconfirmed = false
 	if s.probed != to.Address || cause == ports.CauseClosed {
 		return
 	}

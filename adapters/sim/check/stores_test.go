@@ -433,6 +433,26 @@ func TestNeedlessBackoffIsReported(t *testing.T) {
 	}
 }
 
+// A response that arrives during a probe may belong to a finished call. The store is healthy once the probe ends.
+func TestBackoffMayAvoidAStoreUntilItsProbeEnds(t *testing.T) {
+	for ended, reports := range map[bool]int{false: 0, true: 1} {
+		c := newClientScript(t)
+		c.send(1, 2)
+		c.send(3, 2)
+		c.lose(3, ports.CauseConnection)
+		c.Probing(c.client, endpoint(2))
+		c.answer(1, ports.FaultNone)
+		if ended {
+			c.Probed(c.client, endpoint(2), ports.CauseNone)
+		}
+		c.send(2, 1)
+		c.answer(2, ports.FaultNotLeader)
+		c.wait(500 * time.Millisecond)
+		c.send(2, 1)
+		require.Len(t, c.Wrong(), reports, "ended: %v", ended)
+	}
+}
+
 // Another call may have learnt of a leader whose address PD has yet to return. No call waits for the address of a store
 // outside its region, or for the periodic list of all stores.
 func TestBackoffMayIncludeTheWaitForAnAddress(t *testing.T) {
