@@ -33,7 +33,7 @@ type pacer interface {
 	OnTimestamp(ts ports.Timestamp)
 	// OnCommitBounds reports that n functions bound the timestamp of the caller's commit.
 	OnCommitBounds(n int)
-	// OnAgeLimit reports that the caller's commit fails if its transaction has taken too long.
+	// OnAgeLimit reports that the result of the caller's commit changes if its transaction has taken too long.
 	OnAgeLimit()
 	// HideClock reports that the caller's uses of the clock until end are the client's, and not the application's.
 	HideClock() (end func())

@@ -211,6 +211,13 @@ func TestSearchWithoutTimesPausesWhereThatMatters(t *testing.T) {
 			_, err = tx.Commit(ctx)
 			return fmt.Sprint(err != nil)
 		},
+		"the mode of a commit": func(ctx context.Context, w *simtest.World, _ *app.Client) string {
+			tx, err := w.Client("fast", app.FastCommits()).Begin(ctx)
+			w.NoErr(err)
+			w.NoErr(tx.Put([]byte("y"), []byte("1")))
+			commit, err := tx.Commit(ctx)
+			return fmt.Sprint(err == nil && commit.Mode == app.TwoPhase)
+		},
 		"a sleep in Update": func(ctx context.Context, _ *simtest.World, db *app.Client) string {
 			err := db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
 				_, _ = tx.Get(ctx, []byte("x"))
