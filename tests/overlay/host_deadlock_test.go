@@ -179,14 +179,12 @@ func TestCycleOutsideHostsMayEndWithTheContext(t *testing.T) {
 	})
 }
 
-// slowJobs returns a test whose host hands read locks to jobs of twenty seconds, beside a writer and other functions.
+// slowJobs returns a test whose host hands read locks to jobs of fifty seconds, beside a writer and other functions.
 func slowJobs(others ...func()) func(*simtest.World) {
 	job := func(db *app.Client) {
-		for range 4 {
-			ctx, cancel := context.WithTimeout(context.Background(), 40*time.Second)
-			_, _ = db.Get(ctx, []byte("k"))
-			cancel()
-			time.Sleep(5 * time.Second)
+		for range 5 {
+			_, _ = db.Get(context.Background(), []byte("k"))
+			time.Sleep(10 * time.Second)
 		}
 	}
 	return func(w *simtest.World) {
@@ -206,7 +204,7 @@ func slowJobs(others ...func()) func(*simtest.World) {
 				time.Sleep(3 * time.Second)
 			}
 		})
-		w.Go("user", func(context.Context) error { time.Sleep(10 * time.Second); return nil })
+		w.Go("user", func(context.Context) error { time.Sleep(45 * time.Second); return nil })
 	}
 }
 
