@@ -53,7 +53,7 @@ func TestFailureOfTNamesTheSeed(t *testing.T) {
 		"error": func(t *testing.T) { Check(t, sim.Config{}, inSeed2(func(*World) { t.Error("wrong") })) },
 		"fatal": func(t *testing.T) { RunBoth(t, sim.Config{}, inSeed2(func(*World) { require.Zero(t, 1) })) },
 		"transcript": func(t *testing.T) {
-			require.NoError(t, (&Transcript{Seed: 2}).Write(transcriptFile(t)))
+			require.NoError(t, (&Transcript{Seed: 2}).Write(transcriptsOf(t).first()))
 			Run(t, sim.Config{Seed: 7}, inSeed2(func(*World) { t.Error("wrong") }))
 		},
 		"earlier": func(t *testing.T) {
@@ -63,7 +63,7 @@ func TestFailureOfTNamesTheSeed(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			out := outputOfFailure(t, func() { fail(t) })
-			require.Contains(t, out, "-sim.seed=0x2\n")
+			require.Regexp(t, `-sim.seed=0x2"?\n`, out)
 			require.Equal(t, 1, strings.Count(out, "the simulation failed"), out)
 			require.NotRegexp(t, "passed|panic", out)
 		})

@@ -32,7 +32,10 @@ func newTestSession(t *testing.T, out reporter, cfg sim.Config, s settings, file
 	for _, variable := range []string{"TMPDIR", "TMP"} {
 		t.Setenv(variable, pictures)
 	}
-	session := &session{t: t, out: out, cfg: cfg, settings: s, file: file, test: test}
+	session := &session{t: t, out: out, cfg: cfg, settings: s, test: test}
+	if file != "" {
+		session.files = transcriptFiles{dir: filepath.Dir(file), test: strings.TrimSuffix(filepath.Base(file), ".log")}
+	}
 	session.pacing = newSearchClock(func() time.Time { return time.Unix(1, 0) }, time.Time{})
 	return session
 }
@@ -142,7 +145,8 @@ func TestOneSeedOneTranscript(t *testing.T) {
 	require.Equal(t, 8, runs)
 	out := &fakeReporter{}
 	require.Nil(t, newTestSession(t, out, messages, settings{seeds: 3, replay: file + ".missing"}, "", count).search())
-	require.Contains(t, out.String(), "no such file")
+	_, missing := os.Open(file + ".missing")
+	require.Contains(t, out.String(), missing.Error())
 	require.Equal(t, 8, runs)
 }
 

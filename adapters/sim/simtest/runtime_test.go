@@ -13,7 +13,7 @@ func TestTranscriptOfTheCommandAsksForIt(t *testing.T) {
 	tr, err := ParseTranscript("seed 0x1\nruntime seeded\n")
 	require.NoError(t, err)
 	require.Contains(t, tr.String(), overlayCommand)
-	file, runs := t.TempDir()+"/log", 0
+	file, runs := t.TempDir()+"/x.log", 0
 	require.NoError(t, tr.Write(file))
 	test := func(*World, *app.Client) { runs++ }
 

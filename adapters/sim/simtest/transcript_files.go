@@ -9,38 +9,78 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
+	"testing"
 )
 
-// A test keeps one transcript for each failure message. The first is in <test>.log, and each further one in
-// <test>~<hash of the message>.log.
+// transcriptFiles locates the transcripts of a test, which keeps one for each failure message. The first is in
+// <test>.log, and each further one in <test>~<hash of the message>.log. Each subtest's parent is a directory. The zero
+// value has no transcripts.
+type transcriptFiles struct{ dir, test string }
 
-// hashSuffix matches what follows the test's name in the file of a further transcript.
-var hashSuffix = regexp.MustCompile(`^~[0-9a-f]{8}\.log$`)
+func transcriptsOf(t *testing.T) transcriptFiles {
+	return transcriptFiles{dir: filepath.Join("testdata", "sim"), test: t.Name()}
+}
+
+// transcriptSuffix matches what follows the test's name in the name of a transcript's file.
+var transcriptSuffix = regexp.MustCompile(`(~[0-9a-f]{8})?\.log$`)
+
+// first returns the path of the first transcript, which need not exist. Every system can store it.
+func (f transcriptFiles) first() string {
+	path := f.dir
+	for name := range strings.SplitSeq(f.test, "/") {
+		path = filepath.Join(path, portableName(path, name))
+	}
+	return path + ".log"
+}
+
+// all returns the paths of the stored transcripts, including those that earlier releases have saved under the test's
+// unchanged name.
+func (f transcriptFiles) all() ([]string, error) {
+	if f.test == "" {
+		return nil, nil
+	}
+	first := f.first()
+	paths, err := storedTranscripts(first)
+	if err != nil {
+		return nil, err
+	}
+	unchanged := filepath.Clean(filepath.FromSlash(f.test) + ".log")
+	if filepath.Join(f.dir, unchanged) == first || !hasDirectory(f.dir, filepath.Dir(unchanged)) {
+		return paths, nil
+	}
+	earlier, err := storedTranscripts(filepath.Join(f.dir, unchanged))
+	return append(paths, earlier...), err
+}
 
 // storedTranscripts returns the paths of a test's transcripts, given the path of its first, which need not exist.
 func storedTranscripts(first string) (paths []string, _ error) {
-	if first == "" {
-		return nil, nil
-	}
-	if _, err := os.Stat(first); !errors.Is(err, fs.ErrNotExist) {
-		paths = append(paths, first)
-	}
 	dir, test := filepath.Dir(first), strings.TrimSuffix(filepath.Base(first), ".log")
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	for _, entry := range entries {
-		if suffix, found := strings.CutPrefix(entry.Name(), test); found && hashSuffix.MatchString(suffix) {
+	for _, entry := range entries { // they are sorted, so the first transcript comes first
+		suffix, found := strings.CutPrefix(entry.Name(), test)
+		if found && suffix != "" && transcriptSuffix.FindString(suffix) == suffix {
 			paths = append(paths, filepath.Join(dir, entry.Name()))
 		}
 	}
 	return paths, nil
 }
 
-// store writes the transcript of a failure, given the path of its test's first transcript, and returns the path that it
-// has chosen. It replaces only a transcript with the same message.
-func (tr *Transcript) store(first string) (string, error) {
+// storing is held while a file is chosen and written, so that parallel tests see each other's names.
+var storing sync.Mutex
+
+// store writes the transcript of a failure, and returns the path that it has chosen. It replaces only a transcript with
+// the same message.
+func (f transcriptFiles) store(tr *Transcript) (string, error) {
+	if f.test == "" {
+		return "", fs.ErrInvalid
+	}
+	storing.Lock()
+	defer storing.Unlock()
+	first := f.first()
 	stored, err := storedTranscripts(first)
 	if err != nil {
 		return "", err
