@@ -3,11 +3,9 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"strconv"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -201,7 +199,7 @@ func (f *serveFlags) openControl(t *target, cluster *serve.Cluster, address stri
 	}
 	port, err := control.Start(cluster, cfg)
 	switch {
-	case errors.Is(err, syscall.EADDRINUSE):
+	case isAddressInUse(err):
 		return nil, fmt.Errorf("%w; give --control another port, or port 0 to pick a free one", err)
 	case err == nil:
 		warnExposed(t, address, "inject faults, see keys and delete them")

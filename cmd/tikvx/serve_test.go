@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"context"
 	"io"
+	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -155,6 +156,23 @@ func TestServeRejectsBadListenFlags(t *testing.T) {
 		require.Equal(t, 2, status, flags)
 		require.Empty(t, out)
 		require.Contains(t, stderr, reason)
+	}
+}
+
+func TestServeGivesAdviceForATakenPort(t *testing.T) {
+	taken, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer taken.Close()
+	_, port, err := net.SplitHostPort(taken.Addr().String())
+	require.NoError(t, err)
+	for flags, advice := range map[string]string{
+		"--listen 127.0.0.1:":                            "use --listen 127.0.0.1:0",
+		"--listen 127.0.0.1:0 --stores 1 --store-ports ": "give other --store-ports",
+		"--listen 127.0.0.1:0 --control ":                "give --control another port",
+	} {
+		status, _, stderr := call(t, strings.Fields("serve "+flags+port)...)
+		require.NotZero(t, status, flags)
+		require.Contains(t, stderr, advice)
 	}
 }
 

@@ -66,9 +66,9 @@ func (f *serveListenFlags) start(t *target, world *sim.World) (*serve.Cluster, e
 	switch {
 	case errors.Is(err, serve.ErrConfig):
 		return nil, usageError(strings.TrimPrefix(err.Error(), serve.ErrConfig.Error()+": "))
-	case errors.Is(err, syscall.EADDRINUSE) && strings.HasPrefix(err.Error(), "serve: store "):
+	case isAddressInUse(err) && strings.HasPrefix(err.Error(), "serve: store "):
 		return nil, fmt.Errorf("%w; give other --store-ports, or none to pick free ports", err)
-	case errors.Is(err, syscall.EADDRINUSE):
+	case isAddressInUse(err):
 		free := net.JoinHostPort(host, "0")
 		return nil, fmt.Errorf("%s is in use by another program; use --listen %s to pick a free port", f.pd, free)
 	case err != nil:
@@ -134,4 +134,10 @@ func (h noteHandler) Handle(_ context.Context, r slog.Record) error {
 	})
 	h.streams.note("%s", text)
 	return nil
+}
+
+// isAddressInUse reports whether listening has failed because the port is taken.
+func isAddressInUse(err error) bool {
+	const onWindows = syscall.Errno(10048) // WSAEADDRINUSE, which does not match syscall.EADDRINUSE
+	return errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, onWindows)
 }
