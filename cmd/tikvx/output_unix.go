@@ -10,11 +10,16 @@ import (
 	"syscall"
 )
 
-// copyOwner gives partial the owner and group of the file that info describes. It returns false if that fails, or if
-// the file has other hard links, which a rename would leave with the old content.
+// hasOneLink reports whether a file is known to have no other hard link.
+func hasOneLink(_ string, info fs.FileInfo) bool {
+	stat, ok := info.Sys().(*syscall.Stat_t)
+	return ok && stat.Nlink == 1
+}
+
+// copyOwner gives partial the owner and group of the file that info describes, and reports whether it has succeeded.
 func copyOwner(partial string, info fs.FileInfo) bool {
 	stat, ok := info.Sys().(*syscall.Stat_t)
-	return ok && stat.Nlink == 1 && os.Chown(partial, int(stat.Uid), int(stat.Gid)) == nil
+	return ok && os.Chown(partial, int(stat.Uid), int(stat.Gid)) == nil
 }
 
 // syncDirectory syncs a directory's entries. It is no error if the directory is not readable, or if its file system
