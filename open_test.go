@@ -12,7 +12,9 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -240,7 +242,11 @@ func TestOpenTimesOutOnUnresponsivePD(t *testing.T) {
 func TestOpenFailsFastWithoutPD(t *testing.T) {
 	endpoint := porttest.Refusing(t)
 	_, err := tikvx.Open(context.Background(), []string{endpoint}, tikvx.WithDefaultTimeout(time.Hour))
-	require.EqualError(t, err, "tikvx: open: unavailable: PD endpoint "+endpoint+": connection refused")
+	reason := "connection refused"
+	if runtime.GOOS == "windows" {
+		reason = "connectex: " + syscall.Errno(10061).Error() // WSAECONNREFUSED
+	}
+	require.EqualError(t, err, "tikvx: open: unavailable: PD endpoint "+endpoint+": "+reason)
 	require.NotErrorIs(t, err, context.DeadlineExceeded)
 	require.True(t, tikvx.Retryable(err))
 }

@@ -7,8 +7,10 @@ import (
 	"io"
 	"net"
 	"os"
+	"runtime"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -152,6 +154,10 @@ func TestReasonExplainsEachConnectionFailure(t *testing.T) {
 	byName := strings.Replace(refusing, "127.0.0.1", serverName, 1)
 	trust := func(a *certs.Authority) dial.Security { return dial.Security{TLS: &tls.Config{RootCAs: a.Pool()}} }
 	useTestResolver(t)
+	refused := "connection refused"
+	if runtime.GOOS == "windows" {
+		refused = "connectex: " + syscall.Errno(10061).Error() // WSAECONNREFUSED
+	}
 
 	require.NoError(t, call(t, plain, dial.Security{}))
 	require.NoError(t, call(t, encrypted, trust(authority)))
@@ -160,8 +166,8 @@ func TestReasonExplainsEachConnectionFailure(t *testing.T) {
 		security dial.Security
 		text     string
 	}{
-		"refused":               {refusing, dial.Security{}, "connection refused"},
-		"refused by name":       {byName, dial.Security{}, refusing + ": connection refused"},
+		"refused":               {refusing, dial.Security{}, refused},
+		"refused by name":       {byName, dial.Security{}, refusing + ": " + refused},
 		"unknown host":          {"pd.invalid:2379", dial.Security{}, "no such host"},
 		"closes connections":    {serveText(t, ""), dial.Security{}, "the server closed the connection"},
 		"a web server":          {serveText(t, "HTTP/1.1 400 Bad Request\r\n\r\n"), dial.Security{}, "HTTP/1.1, not gRPC"},

@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -69,7 +70,11 @@ func TestLostDirectoryEndsTheBackup(t *testing.T) {
 			return os.CopyFS(dir, os.DirFS(dir+".old"))
 		},
 	} {
-		if testing.Short() && name != "unmounted" && name != "a copy" {
+		chosen := !testing.Short() || name == "unmounted" || name == "a copy"
+		if runtime.GOOS == "windows" { // it neither removes the open lock file nor renames its directory
+			chosen = name == "without its ID"
+		}
+		if !chosen {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {
