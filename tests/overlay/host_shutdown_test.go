@@ -16,6 +16,7 @@ import (
 
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
+	"github.com/tikvx/tikvx/app"
 )
 
 // shutDown returns a test that requires a clean shutdown of one host.
@@ -109,4 +110,36 @@ func TestCorrectReplicasShutDownCleanly(t *testing.T) {
 		w.Host("b", replica("a"))
 		keepCalling(w, "http://a")
 	})
+}
+
+func putKey(ctx context.Context, db *app.Client) error {
+	return db.Update(ctx, func(_ context.Context, tx *app.Txn) error { return tx.Put([]byte("k"), nil) })
+}
+
+func TestCleanShutdownLetsCloseFinishALostCommit(t *testing.T) {
+	requirePasses(t, onlyCuts, 30, func(w *simtest.World) {
+		shutDown(func(ctx context.Context) error {
+			db := w.Client("app")
+			defer db.Close(context.Background())
+			for ctx.Err() == nil {
+				_ = putKey(ctx, db)
+				time.Sleep(2 * time.Second)
+			}
+			return nil
+		})(w)
+		w.Go("user", func(context.Context) error { time.Sleep(5 * time.Second); return nil })
+	})
+}
+
+func TestCleanShutdownNamesTheCallThatAHostWaitsIn(t *testing.T) {
+	failed := trySeeds(t, sim.Config{}, 1, func(w *simtest.World) {
+		shutDown(func(ctx context.Context) error {
+			db := w.Client("app")
+			<-ctx.Done()
+			time.Sleep(30*time.Second - time.Microsecond)
+			return putKey(context.Background(), db)
+		})(w)
+	})
+	require.Len(t, failed, 1)
+	require.Contains(t, failed[0].Failures[0].Text, "after SIGTERM\napp has not finished: ")
 }

@@ -26,6 +26,7 @@ func (hs *hosts) shutDown() {
 	}
 	w := hs.w
 	hs.stopping = true
+	w.faults.lostCommits = nil // a host would otherwise wait for such a commit, in its call or in Close
 	w.sim.Logf("## the hosts get SIGTERM")
 	signalled := map[*host]bool{}
 	for end := w.sim.Now().Add(terminationGrace); slices.ContainsFunc(hs.all, (*host).runs) && w.sim.Now() < end; {
@@ -36,9 +37,12 @@ func (hs *hosts) shutDown() {
 		}
 		w.faults.stand(w.main, w.sim.Now().Add(shutdownCheckInterval))
 	}
+	operations := w.unfinished()
 	for _, h := range hs.all {
 		if h.runs() {
-			w.failAt(h.started, "stuck", "%s has not returned %v after SIGTERM", h.machine.Name(), terminationGrace)
+			w.failAt(h.started, "stuck", "%s has not returned %v after SIGTERM%s", h.machine.Name(), terminationGrace,
+				operations)
+			operations = "" // list the operations only once
 		}
 	}
 	if len(w.failures) > 0 {
