@@ -4,6 +4,8 @@ package overlay
 
 import (
 	"context"
+	"io"
+	"net"
 	"net/http"
 	"os"
 	"os/signal"
@@ -142,4 +144,47 @@ func TestCleanShutdownNamesTheCallThatAHostWaitsIn(t *testing.T) {
 	})
 	require.Len(t, failed, 1)
 	require.Contains(t, failed[0].Failures[0].Text, "after SIGTERM\napp has not finished: ")
+}
+
+func TestPeersSeeTheSocketsOfAReturnedHostClosed(t *testing.T) {
+	for name, use := range map[string]func(net.Conn){
+		"read":  func(c net.Conn) { _, _ = io.Copy(io.Discard, c) },
+		"write": func(c net.Conn) { _, _ = c.Write(make([]byte, 1<<20)) },
+		"write later": func(c net.Conn) {
+			time.Sleep(5 * time.Second)
+			_, _ = c.Write(make([]byte, 1<<20))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			requirePasses(t, sim.Config{}, 1, func(w *simtest.World) {
+				shutDown(func(ctx context.Context) error {
+					l, err := net.Listen("tcp", ":7")
+					w.NoErr(err)
+					w.NoErr(errorOf(l.Accept()))
+					<-ctx.Done()
+					return nil
+				})(w)
+				w.Host("peer", func(ctx context.Context) error {
+					use(dialTCP(w, "app:7"))
+					<-ctx.Done()
+					require.ErrorIs(w, errorOf(net.Dial("tcp", "app:7")), syscall.ECONNREFUSED)
+					return nil
+				})
+				time.Sleep(time.Second)
+			})
+		})
+	}
+}
+
+func TestCleanShutdownFindsAServerThatStillListens(t *testing.T) {
+	failed := trySeeds(t, sim.Config{}, 1, func(w *simtest.World) {
+		shutDown(func(ctx context.Context) error {
+			go func() { _ = http.ListenAndServe(":80", answer("ok")) }()
+			<-ctx.Done()
+			return nil
+		})(w)
+		requireGet(w, "http://app", "ok")
+	})
+	require.Len(t, failed, 1)
+	require.Contains(t, failed[0].Failures[0].Text, "a goroutine still waits here")
 }
