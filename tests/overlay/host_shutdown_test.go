@@ -188,3 +188,19 @@ func TestCleanShutdownFindsAServerThatStillListens(t *testing.T) {
 	require.Len(t, failed, 1)
 	require.Contains(t, failed[0].Failures[0].Text, "a goroutine still waits here")
 }
+
+func TestExitAfterTheReturnHidesNoLeak(t *testing.T) {
+	test := func(allowed ...string) func(*simtest.World) {
+		return func(w *simtest.World) {
+			w.Host("slow", func(ctx context.Context) error { <-ctx.Done(); time.Sleep(5 * time.Second); return nil })
+			shutDown(func(ctx context.Context) error {
+				defer time.AfterFunc(2*time.Second, func() { os.Exit(1) })
+				return leakOnChannel(ctx)
+			}, allowed...)(w)
+		}
+	}
+	failed := trySeeds(t, sim.Config{}, 1, test())
+	require.Len(t, failed, 1)
+	require.Contains(t, failed[0].Failures[0].Text, "awaitEvents")
+	requirePasses(t, sim.Config{}, 1, test("awaitEvents"))
+}

@@ -9,7 +9,7 @@ import (
 // cancelled context, and the run fails unless their main functions return within 30 s, with or without an error.
 //
 // A goroutine that such a host leaves behind then fails the run as that of a task does; see [World.AllowLeaks]. That
-// check omits a host that calls os.Exit, and a run in which a fault has killed a host or a process.
+// check omits a host that calls os.Exit before it returns, and a run in which a fault has killed a host or a process.
 func (w *World) RequireCleanShutdown() {
 	defer w.sched.publish()
 	w.sched.enter()
