@@ -36,6 +36,15 @@ func (a *clientState) recordStaleEpoch(t *sim.Attempt, f *ports.RegionFault) {
 	}
 }
 
+// forgetStaleSend takes an attempt without a response out of the count of its rejected epoch. The rejection may have
+// reached a finished call, and the client then learns of it only from the next response.
+func (a *clientState) forgetStaleSend(t *sim.Attempt) {
+	if r := a.stale[t.Header.Region]; r.sent > 0 && t.Sent.Sub(r.at) > reactionTime {
+		r.sent--
+		a.stale[t.Header.Region] = r
+	}
+}
+
 // checkStaleEpoch reports an attempt that uses a rejected epoch too often.
 func (m *Stores) checkStaleEpoch(a *clientState, t *sim.Attempt) {
 	r, refused := a.stale[t.Header.Region]

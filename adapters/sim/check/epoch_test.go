@@ -46,3 +46,16 @@ func TestStaleEpochIsAllowedAfterRegionTTL(t *testing.T) {
 		require.Equal(t, away < time.Second, len(c.Wrong()) > 0, "sent after %v: %v", away, c.Wrong())
 	}
 }
+
+// The rejection may have reached a finished call. Attempts without a response then cannot correct the region cache.
+func TestLostAttemptsDoNotCountAsStaleEpochResends(t *testing.T) {
+	c := newClientScript(t)
+	c.send(1, 1)
+	c.answer(1, ports.FaultEpochNotMatch)
+	for store := range ports.StoreID(3) {
+		c.send(2, store+1)
+		c.lose(2, ports.CauseConnection)
+	}
+	c.send(2, 1)
+	require.Empty(t, c.Wrong())
+}

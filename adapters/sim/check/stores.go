@@ -410,6 +410,7 @@ func (m *Stores) Unanswered(t *sim.Attempt, cause ports.CauseKind) {
 	defer m.sent.end(t)
 	s := a.store(t.To.Store)
 	s.healthy, s.disturbedAt = false, now
+	a.forgetStaleSend(t)
 	switch cause {
 	case ports.CauseTimeout:
 		if now.Sub(t.Sent) >= minTimeout {
