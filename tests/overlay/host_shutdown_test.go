@@ -115,7 +115,7 @@ func TestCorrectReplicasShutDownCleanly(t *testing.T) {
 }
 
 func putKey(ctx context.Context, db *app.Client) error {
-	return db.Update(ctx, func(_ context.Context, tx *app.Txn) error { return tx.Put([]byte("k"), nil) })
+	return db.Update(ctx, func(_ context.Context, tx *app.Txn) error { return tx.Put([]byte("k"), []byte("v")) })
 }
 
 func TestCleanShutdownLetsCloseFinishALostCommit(t *testing.T) {
@@ -124,8 +124,8 @@ func TestCleanShutdownLetsCloseFinishALostCommit(t *testing.T) {
 			db := w.Client("app")
 			defer db.Close(context.Background())
 			for ctx.Err() == nil {
-				_ = putKey(ctx, db)
 				time.Sleep(2 * time.Second)
+				_ = putKey(ctx, db)
 			}
 			return nil
 		})(w)
