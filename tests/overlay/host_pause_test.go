@@ -84,6 +84,13 @@ func TestPauseOfASpinLocksHolderEnds(t *testing.T) {
 				}
 			}, func() { atomic.StoreInt32(&state, 0) }}
 		},
+		"TryLock": func() spinLock {
+			var mu sync.Mutex
+			return spinLock{func() {
+				for !mu.TryLock() {
+				}
+			}, mu.Unlock}
+		},
 		"CompareAndSwap": func() spinLock {
 			var locked atomic.Bool
 			return spinLock{func() {

@@ -36,10 +36,15 @@ func (l simLock) lock() {
 }
 
 func (l simLock) tryLock() bool {
-	if r := simCurrent(); r != nil {
-		return r.tryLock(l)
+	r := simCurrent()
+	if r == nil {
+		return l.realTryLock()
 	}
-	return l.realTryLock()
+	locked := r.tryLock(l)
+	if !locked && r.pause != nil {
+		r.CountFailedTryLock()
+	}
+	return locked
 }
 
 func (l simLock) unlock() {
