@@ -36,7 +36,7 @@ func TestSpansNameTheServerTheKeyspaceAndTheWork(t *testing.T) {
 	for _, span := range spans.Ended() {
 		attributes[span.Name()] = map[string]string{}
 		for _, a := range span.Attributes() {
-			attributes[span.Name()][string(a.Key)] = a.Value.Emit()
+			attributes[span.Name()][string(a.Key)] = a.Value.String()
 		}
 	}
 	call, request := attributes["tikvx update"], attributes["tikv Prewrite"]

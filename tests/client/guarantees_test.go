@@ -278,7 +278,7 @@ var engineGuarantees = []guarantee{
 	}},
 	{"Failed statements stay repeatable", []string{
 		"TestReadOfAFailedStatementIsRepeatable",
-		"TestPrimaryKeptForTheTxnIDMustBeReadAgain",
+		"TestPrimaryKeptForTheTxnIDConflictsOnlyWithARival",
 	}},
 	{"Omitted entries are reads", []string{
 		"TestOmittedEntryThatHidesAChangeAbortsTheTransaction",
