@@ -121,8 +121,8 @@ func TestLockAtFailsAfterAnUnlockedWrite(t *testing.T) {
 	})
 }
 
-// The first run is too slow, and a rival takes its expired lock. Its read after Advance would meet a mismatch.
-func TestAdvanceAfterTheLocksHaveExpiredIsRetried(t *testing.T) {
+// The first run is too slow, and a rival takes its expired lock. Its read after Advance meets a mismatch.
+func TestMismatchAfterTheLocksHaveExpiredIsRetried(t *testing.T) {
 	run(t, func(w world) {
 		w.given(full, rec{ID: "1", City: "a"})
 		runs := 0
