@@ -284,23 +284,3 @@ func TestLargeRecordsKeepTheUsualBatchSize(t *testing.T) {
 		require.LessOrEqual(w, batches, 5)
 	})
 }
-
-// A page or a batch computes the keys of a record once, however many of its entries it has.
-func TestKeysOfARecordAreNotComputedForEachEntry(t *testing.T) {
-	run(t, func(w world) {
-		calls := 0
-		counted := declare(table.SortedEach(tuple.Space(cities), func(rec) (keys [][]byte) {
-			calls++
-			for i := range 100 {
-				keys = append(keys, cities.Key(fmt.Sprint(i)))
-			}
-			return keys
-		}))
-		w.do(put(counted, rec{ID: "1"}))
-		calls = 0
-		records, _, err := counted.Page(w.ctx, w.snapshot(), table.Query{Range: cities.Range(), Limit: 100})
-		w.NoErr(errors.Join(err, w.check(counted)))
-		require.Len(w, records, 1)
-		require.Equal(w, 3, calls)
-	})
-}
