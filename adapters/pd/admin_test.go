@@ -67,8 +67,8 @@ func TestAdminRejectionIsAReply(t *testing.T) {
 		return box.Next(t)
 	}
 	for err, want := range map[*pdpb.Error]ports.AdminRefusal{
-		{Type: pdpb.ErrorType_UNKNOWN, Message: "[PD:gc:ErrDecreasingGCSafePoint]x"}:    ports.AdminRefusedDecreasing,
-		{Type: pdpb.ErrorType_NOT_BOOTSTRAPPED, Message: "cluster is not bootstrapped"}: ports.AdminRefusedOther,
+		{Type: pdpb.ErrorType_UNKNOWN, Message: "[PD:gc:ErrDecreasingGCSafePoint]x"}: ports.AdminRefusedDecreasing,
+		{Type: pdpb.ErrorType_UNKNOWN, Message: "etcdserver: request timed out"}:     ports.AdminRefusedOther,
 	} {
 		r.pd.do(func() { r.pd.gcError = err })
 		ev := ask()

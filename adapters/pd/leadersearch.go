@@ -47,8 +47,8 @@ type pollResult struct {
 	from    string
 	members *pdpb.GetMembersResponse
 	reason  string
-	// inconclusive is true if the server did not respond in time or has no cluster yet. The search keeps waiting for such
-	// a server.
+	// inconclusive is true if the server did not respond in time, is over its rate limit, or has no cluster yet. The
+	// search keeps waiting for such a server.
 	inconclusive bool
 }
 
@@ -177,6 +177,7 @@ func (l *leaderSearch) getMembers(ctx context.Context, at string) pollResult {
 	switch code := status.Code(err); {
 	case err == nil && r.GetHeader().GetError() != nil:
 		a.reason = errorText("PD", r.Header.Error.Type, r.Header.Error.Message)
+		a.inconclusive = isRateLimit(headerError{r.Header.Error})
 	case err == nil && r.GetHeader().GetClusterId() == 0:
 		a.reason = "PD has no cluster yet"
 		a.inconclusive = true
@@ -190,6 +191,7 @@ func (l *leaderSearch) getMembers(ctx context.Context, at string) pollResult {
 		a.reason = "the server is not PD"
 	case code != codes.Unavailable:
 		a.reason = errorText("PD", code, dial.Text(err))
+		a.inconclusive = isRateLimit(err)
 	default:
 		address := hostOf(at)
 		a.reason = l.transport.Reason(address, err)

@@ -25,11 +25,12 @@ type emptyPD struct {
 }
 
 // openEmptyCluster connects a client to an emptyPD over an in-memory network, so that the test can use virtual time.
-func openEmptyCluster(t *testing.T) *tikvx.Client {
+// wrap returns the server, which can override methods of the emptyPD.
+func openEmptyCluster(t *testing.T, wrap func(*emptyPD) pdpb.PDServer) *tikvx.Client {
 	var memory dialtest.Network
 	l := memory.Listen()
 	server := grpc.NewServer(grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second}))
-	pdpb.RegisterPDServer(server, &emptyPD{address: l.Addr().String()})
+	pdpb.RegisterPDServer(server, wrap(&emptyPD{address: l.Addr().String()}))
 	done := make(chan error)
 	go func() { done <- server.Serve(l) }()
 	t.Cleanup(func() {
@@ -104,7 +105,7 @@ func TestErrorsNameUnbootstrappedCluster(t *testing.T) {
 }
 
 func testEmptyCluster(t *testing.T) {
-	db := openEmptyCluster(t)
+	db := openEmptyCluster(t, func(p *emptyPD) pdpb.PDServer { return p })
 	var calls sync.WaitGroup
 	defer calls.Wait()
 	require.EqualError(t, db.Ping(t.Context()),
