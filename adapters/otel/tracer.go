@@ -11,7 +11,6 @@ import (
 	"errors"
 
 	"go.opentelemetry.io/otel/attribute"
-	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tikvx/tikvx/app"
@@ -33,17 +32,14 @@ func New(provider trace.TracerProvider) *Tracer {
 	}
 }
 
+// start starts a span. A sampler sees only the attributes that are given here.
+func (t *Tracer) start(ctx context.Context, name string, attrs []attribute.KeyValue) (context.Context, trace.Span) {
+	return t.tracer.Start(ctx, name, t.options[0], trace.WithAttributes(attrs...))
+}
+
 // OnCallStart implements [app.CallHook].
 func (t *Tracer) OnCallStart(ctx context.Context, c app.CallStart) context.Context {
-	ctx, span := t.tracer.Start(ctx, "tikvx "+c.Op, t.options[:]...)
-	if span.IsRecording() {
-		span.SetAttributes(
-			attribute.String("db.system.name", "tikv"), attribute.String("db.operation.name", c.Op))
-		setNamespace(span, c.Keyspace)
-		if c.Keys > 0 {
-			span.SetAttributes(attribute.Int("tikvx.keys", c.Keys))
-		}
-	}
+	ctx, span := t.start(ctx, "tikvx "+c.Op, callAttributes(&c))
 	return context.WithValue(ctx, callSpanKey{t}, span)
 }
 
@@ -78,11 +74,10 @@ func recordError(span trace.Span, err error) {
 	switch {
 	case err == nil || errors.Is(err, app.ErrNotFound):
 	case errors.As(err, &e):
-		span.SetStatus(codes.Error, e.Error())
-		span.SetAttributes(
-			attribute.String("error.type", e.Code.Error()), attribute.String("tikvx.outcome", e.Outcome.String()))
+		setFailed(span, e.Code.Error(), e.Error())
+		span.SetAttributes(attribute.String("tikvx.outcome", e.Outcome.String()))
 	default:
-		span.SetStatus(codes.Error, "error of the application")
+		setFailed(span, otherError, "error of the application")
 	}
 }
 
@@ -105,13 +100,7 @@ func (t *Tracer) OnRequestStart(ctx context.Context, r ports.RequestStart) conte
 	if !trace.SpanFromContext(ctx).SpanContext().IsValid() {
 		return ctx
 	}
-	ctx, span := t.tracer.Start(ctx, "tikv "+r.Verb.Command().Name, t.options[:]...)
-	if span.IsRecording() {
-		span.SetAttributes(
-			attribute.Int64("tikv.store", int64(r.Store)), attribute.Int64("tikv.region", int64(r.Region)))
-		setServer(span, r.Address)
-		setNamespace(span, r.Keyspace)
-	}
+	ctx, span := t.start(ctx, "tikv "+r.Verb.Command().Name, requestAttributes(&r))
 	return context.WithValue(ctx, requestSpanKey{t}, span)
 }
 
@@ -123,7 +112,7 @@ func (t *Tracer) OnRequestEnd(ctx context.Context, r ports.RequestEnd) {
 	}
 	defer span.End()
 	if reason := r.Attempt.Failure(); reason != "" {
-		span.SetStatus(codes.Error, reason)
+		setFailed(span, reason, reason)
 	}
 	if span.IsRecording() {
 		span.SetAttributes(
