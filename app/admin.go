@@ -131,7 +131,7 @@ func (a *Admin) SetExternalTimestamp(ctx context.Context, ts ports.Timestamp) (e
 	const op = "set external timestamp"
 	defer a.client.observe(&ctx, &err, op, 0, nil).end(&err)
 	if !ts.Readable() || ts == ports.MaxTimestamp {
-		return misuse(op, "timestamp", "no snapshot has it; pass a timestamp from PD, such as a snapshot's")
+		return misuse(op, "timestamp", invalidTimestampText)
 	}
 	_, err = a.callPD(ctx, op, ports.AdminRequest{Kind: ports.AdminSetExternalTimestamp, TS: ts})
 	return err
@@ -185,3 +185,6 @@ func (a *Admin) checkTxnCall(ctx context.Context, op string) error {
 	}
 	return a.client.checkCall(ctx, op, txnKeys)
 }
+
+// invalidTimestampText rejects a timestamp that PD cannot have allocated.
+const invalidTimestampText = "the timestamp is zero or too large; pass one from PD, such as a snapshot's"

@@ -89,7 +89,7 @@ func (a *Admin) Flashback(
 	case save == nil:
 		return report, misuse(op, "save", "must not be nil")
 	case !to.Readable() || to == ports.MaxTimestamp:
-		return report, misuse(op, "timestamp", "no snapshot has it; pass a timestamp from PD, such as a snapshot's")
+		return report, misuse(op, "timestamp", invalidTimestampText)
 	case r.Empty():
 		return RangeReport{}, nil
 	}

@@ -260,7 +260,7 @@ func (a *Admin) setBarrier(ctx context.Context, op string, kind ports.AdminKind,
 	case b.TTL <= 0:
 		return misuse(op, "TTL", "must be positive")
 	case !b.TS.Readable() || b.TS == ports.MaxTimestamp:
-		return misuse(op, "timestamp", "no snapshot has it; pass a timestamp from PD, such as a snapshot's")
+		return misuse(op, "timestamp", invalidTimestampText)
 	}
 	_, err := a.callPD(ctx, op, ports.AdminRequest{Kind: kind, Name: b.Name, TS: b.TS, TTL: b.TTL})
 	return err

@@ -219,8 +219,8 @@ func (e *Error) explain(reason string) {
 		}
 	case strings.Contains(reason, "InvalidKeyMode {"), strings.Contains(reason, "InvalidKeyRangeMode {"),
 		strings.HasPrefix(reason, "Key mode mismatched"):
-		e.Text = "the request is for " + keyModeOf(fieldValue(reason, "cmd: ")) +
-			" keys, and its key is none in a cluster of API version " + version + "; open the client with WithKeyspace"
+		e.Text = "the cluster has API version " + version + ", where " + keyModeOf(fieldValue(reason, "cmd: ")) +
+			" keys must be in a keyspace; open the client with WithKeyspace"
 	case e.Fault == ports.FaultFlashbackInProgress:
 		e.Text = "a flashback"
 		if start := fieldValue(reason, "start_ts "); start != "unknown" {

@@ -68,12 +68,12 @@ func rejectionCases() []rejectionCase {
 		},
 		{
 			"key mode", abortFailure(`Error(InvalidKeyMode { cmd: prewrite, storage_api_version: V2, key: "6B" })`), ErrRejected,
-			0, 0, "rejected: the request is for transactional keys, and its key is none in a cluster of API version V2" +
+			0, 0, "rejected: the cluster has API version V2, where transactional keys must be in a keyspace" +
 				"; open the client with WithKeyspace",
 		},
 		{
 			"key mode of a raw command", raw("Key mode mismatched with the request mode, cmd: raw_put, storage: V2, key: 6B"),
-			ErrRejected, 0, 0, "rejected: the request is for raw keys, and its key is none in a cluster of API version V2" +
+			ErrRejected, 0, 0, "rejected: the cluster has API version V2, where raw keys must be in a keyspace" +
 				"; open the client with WithKeyspace",
 		},
 		{

@@ -48,7 +48,7 @@ func (s *Snapshot) Hold(ctx context.Context) (_ *Hold, err error) {
 		return nil, err
 	}
 	if !s.ts.Readable() || s.ts == ports.MaxTimestamp {
-		return nil, misuse(op, "timestamp", "no snapshot has it; pass a timestamp from PD, such as a snapshot's")
+		return nil, misuse(op, "timestamp", invalidTimestampText)
 	}
 	deadline := c.deadline(ctx)
 	if err := c.checkNotFuture(ctx, op, s.ts, deadline); err != nil {

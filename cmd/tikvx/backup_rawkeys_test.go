@@ -13,7 +13,7 @@ import (
 // The raw key is outside the range, so only the watch finds it.
 func TestCommandsExplainRawKeysInAWatchedRegion(t *testing.T) {
 	t.Parallel()
-	const reason = "in a region that has raw keys, and a raw write there can crash a watched store; use keyspaces"
+	const reason = "not safe to watch: it shares a region with raw keys, and a raw write to a watched region can crash"
 	f := newBackupFixture(t, sim.Config{})
 	f.expect("", "put", "--raw", "leader", "v")
 	status, _, stderr := call(t, "put", "config", "v", "--pd", f.pd)

@@ -264,7 +264,7 @@ func TestDeleteRangeWithoutKeyspaceIsRejectedInAPIV2(t *testing.T) {
 		for _, r := range []app.KeyRange{{}, app.PrefixRange([]byte("x"))} {
 			_, err := db.Admin().DeleteRange(ctx, r)
 			require.ErrorIs(t, err, app.ErrRejected)
-			require.ErrorContains(t, err, "its key is none in a cluster of API version V2")
+			require.ErrorContains(t, err, "keys must be in a keyspace")
 			require.Equal(t, app.NotApplied, app.OutcomeOf(err))
 		}
 	})

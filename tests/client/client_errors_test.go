@@ -177,11 +177,11 @@ func TestAPIMismatchErrorsNameClusterAndRequest(t *testing.T) {
 		},
 		{
 			false, `Error(InvalidKeyMode { cmd: prewrite, storage_api_version: V2, key: "6B" })`,
-			"the request is for transactional keys, and its key is none in a cluster of API version V2",
+			"the cluster has API version V2, where transactional keys must be in a keyspace",
 		},
 		{
 			true, "Key mode mismatched with the request mode, cmd: raw_get, storage: V2, key: 6B",
-			"the request is for raw keys, and its key is none in a cluster of API version V2",
+			"the cluster has API version V2, where raw keys must be in a keyspace",
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -68,7 +68,7 @@ func TestRawKeyBehindLongValuesIsFound(t *testing.T) {
 				defer cancel()
 				err := job(ctx, w, w.Client("job"))
 				require.ErrorIs(w, err, tikvx.ErrMisuse)
-				require.ErrorContains(w, err, "(range): in a region that has raw keys")
+				require.ErrorContains(w, err, "(range): not safe to watch: it shares a region with raw keys")
 				w.NoErr(raw.Put(w.Context(), b("leader"), b("b"))) // a violation if the region is watched
 			})
 		})
