@@ -145,7 +145,7 @@ func wrap(op string, err error) error {
 	if _, isNamed := err.(*app.Error); err == nil || isNamed {
 		return err
 	}
-	return fmt.Errorf("tikvx: %s: %w", op, err)
+	return dumpfile.WithOp(op, err)
 }
 
 const nilExportArgument = "the context, the folder and the destination must not be nil"

@@ -116,7 +116,7 @@ func (e *LoadError) Error() string {
 	if e.Name != "" {
 		text += " " + e.Name
 	}
-	text += ": " + e.Err.Error() + "; " + strconv.FormatInt(e.Written, 10)
+	text += ": " + dumpfile.CauseText("load", e.Err) + "; " + strconv.FormatInt(e.Written, 10)
 	if e.Written == 1 {
 		text += " key was written"
 	} else {

@@ -322,7 +322,7 @@ func (d *dumper) progress() {
 
 func (d *dumper) write(output []byte) error {
 	if _, err := d.out.Write(output); err != nil {
-		return fmt.Errorf("tikvx: dump: %w", err)
+		return dumpfile.WithOp("dump", err)
 	}
 	return nil
 }
