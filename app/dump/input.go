@@ -135,12 +135,13 @@ func decompress(r io.Reader) (io.Reader, error) {
 	return buffered, rejectOtherCompression(buffered)
 }
 
-// rejectOtherCompression returns an error if xz, zstd or bzip2 has compressed the input, or if reading it fails. The
-// caller has peeked at two bytes. Text from a pipe waits for further bytes only if it begins like such a format.
+// rejectOtherCompression returns an error if xz, zstd, bzip2, lz4 or zip has compressed the input, or if reading it
+// fails. The caller has peeked at two bytes. Text from a pipe waits for further bytes only if it begins like such a
+// format.
 func rejectOtherCompression(r *bufio.Reader) error {
 	start, err := r.Peek(2)
 	switch string(start) {
-	case "\xfd7", "\x28\xb5", "P*", "BZ":
+	case "\xfd7", "\x28\xb5", "P*", "BZ", "\x04\x22", "\x02\x21", "PK":
 		start, err = r.Peek(10)
 	}
 	name := ""
@@ -153,6 +154,11 @@ func rejectOtherCompression(r *bufio.Reader) error {
 		name = "zstd"
 	case strings.HasPrefix(text, "BZh") && strings.HasSuffix(text, "1AY&SY"):
 		name = "bzip2"
+	case strings.HasPrefix(text, "\x04\x22\x4d\x18"), strings.HasPrefix(text, "\x02\x21\x4c\x18"): // the latter: lz4 -l
+		name = "lz4"
+	case strings.HasPrefix(text, "PK\x03\x04"), strings.HasPrefix(text, "PK\x05\x06"): // the latter has no files
+		return formatError(0, "the input is a zip archive, but only gzip is read; extract the file with unzip -p, "+
+			"or save a spreadsheet as CSV")
 	default:
 		return nil
 	}

@@ -254,6 +254,14 @@ func TestDefectIsReportedWithLineAndCause(t *testing.T) {
 		{"\x28\xb5\x2f\xfd\x24\x00", "compressed with zstd"},
 		{"P*M\x18\x04\x00\x00\x00", "compressed with zstd"},
 		{"BZh91AY&SY\xc1\xc0\x80", "compressed with bzip2"},
+		{"\x04\x22\x4d\x18\x64\x40\xa7", "pipe it through lz4 -dc"},
+		{"\x02\x21\x4c\x18\x05\x00", "pipe it through lz4 -dc"},
+		{"PK\x03\x04\x0a\x00\x00\x00", "is a zip archive"},
+		{"PK\x05\x06\x00\x00\x00\x00", "is a zip archive"},
+		{`{"key":"a","value":"1"} , ` + "\r\n", "line 1: a comma follows the JSON object"},
+		{`{"key":"a","value":"1"},`, "line 1: a comma follows the JSON object"},
+		{`{"key":"a","value":"1", }`, "line 1: a comma follows the last member"},
+		{`{"key":"a","value":"1"},{}`, "line 1: text follows the JSON object"},
 		{packed[:len(packed)-8] + "\x00\x00\x00\x00" + packed[len(packed)-4:], "the compressed data is damaged"},
 	} {
 		_, err := readAll(pipe(c[0]), LoadOptions{})
@@ -263,6 +271,11 @@ func TestDefectIsReportedWithLineAndCause(t *testing.T) {
 	}
 	_, err := readAll(pipe(whole), LoadOptions{Raw: true})
 	require.ErrorIs(t, err, ErrKind)
+}
+
+func TestTextMayBeginLikeAZipArchive(t *testing.T) {
+	_, err := readAll(pipe("PK,v\na,1\n"), LoadOptions{CSV: CSVOptions{Columns: []string{"PK", "v"}}})
+	require.NoError(t, err)
 }
 
 // FuzzInput runs all readers of the package on arbitrary input, and their seeded properties.

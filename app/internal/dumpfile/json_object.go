@@ -73,6 +73,9 @@ func (r *objectReader) read() (Object, error) {
 	o, err := r.readMembers()
 	if err == nil && !IsLineEnd(r.skipSpace()) {
 		err = errors.New("text follows the JSON object; each object needs a line of its own")
+		if r.accept(',') && IsLineEnd(r.skipSpace()) {
+			err = errors.New("a comma follows the JSON object; remove it, because JSON Lines has no commas between lines")
+		}
 	}
 	if r.otherBytes > maxOtherBytes {
 		err = errOtherText
@@ -86,7 +89,13 @@ func (r *objectReader) readMembers() (Object, error) {
 	}
 	o := Object{}
 	for !r.accept('}') {
-		if len(o) > 0 && !r.accept(',') || !r.accept('"') {
+		if len(o) > 0 && !r.accept(',') {
+			return nil, errNoObject
+		}
+		if !r.accept('"') {
+			if r.accept('}') {
+				return nil, errors.New("a comma follows the last member of the JSON object; remove it")
+			}
 			return nil, errNoObject
 		}
 		name, err := r.readString(&r.otherBytes, maxOtherBytes, false)
