@@ -110,7 +110,7 @@ func acceptCopies(cmd *cobra.Command) *cobra.Command {
 }
 
 // readIdentities returns the secret keys in a file. It ignores white space around each line, and the byte-order
-// marks that concatenated files have there.
+// marks that concatenated files have there. Lines may end with LF, CRLF or CR.
 func readIdentities(name string) ([]age.Identity, error) {
 	if strings.Contains(strings.ToUpper(name), secretKeyPrefix) {
 		return nil, usageError("--identity takes the name of a file, not the key itself")
@@ -125,7 +125,7 @@ func readIdentities(name string) ([]age.Identity, error) {
 		return nil, usageError("--identity: " + err.Error())
 	}
 	var trimmed bytes.Buffer
-	for line := range bytes.Lines(text) {
+	for line := range bytes.Lines(bytes.ReplaceAll(text, []byte("\r"), []byte("\n"))) {
 		trimmed.Write(bytes.TrimSpace(bytes.TrimPrefix(line, []byte("\ufeff"))))
 		trimmed.WriteByte('\n')
 	}

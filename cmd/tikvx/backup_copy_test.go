@@ -173,3 +173,17 @@ func TestBackupCopyMetrics(t *testing.T) {
 	require.Contains(t, string(m.text(now)), "\ntikvx_backup_copy_position_age_seconds 60\n")
 	require.Contains(t, string(m.text(now)), "\ntikvx_backup_copy_base_age_seconds +Inf\n")
 }
+
+func TestIdentityFileMayHaveAnyLineEnding(t *testing.T) {
+	identity, err := age.GenerateX25519Identity()
+	require.NoError(t, err)
+	var text string
+	for i, end := range []string{"\r", "\r\n", "\n"} {
+		text += "# created today" + end + identity.String() + end
+		path := filepath.Join(t.TempDir(), "keys.txt")
+		require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
+		identities, err := readIdentities(path)
+		require.NoError(t, err)
+		require.Len(t, identities, i+1)
+	}
+}
