@@ -99,7 +99,7 @@ func (s *interpreter) parse(line string, inTxn bool) (st statement, err error) {
 	}
 	st.name, s.parsed = cmd.Name(), job{}
 	if err := cmd.ParseFlags(words[1:]); err != nil {
-		return st, shellFlagError(cmd, err)
+		return st, withCommentHint(line, shellFlagError(cmd, err))
 	}
 	if cmd.Flags().Changed("help") {
 		// A key or value such as -h must not turn a put or an expect into a line that succeeds and does nothing.
@@ -114,7 +114,7 @@ func (s *interpreter) parse(line string, inTxn bool) (st statement, err error) {
 	}
 	args := cmd.Flags().Args()
 	if err := cmd.ValidateArgs(args); err != nil {
-		return st, err
+		return st, withCommentHint(line, err)
 	}
 	if err := rejectFlags(cmd, inTxn); err != nil {
 		return st, err
@@ -146,12 +146,20 @@ func (s *interpreter) parse(line string, inTxn bool) (st statement, err error) {
 func (s *interpreter) split(line string) ([]string, error) {
 	words, warnings, err := syntax.SplitWords(line)
 	if err != nil {
-		return nil, usageError(err.Error())
+		return nil, withCommentHint(line, usageError(err.Error()))
 	}
 	for _, warning := range warnings {
 		s.warn(warning)
 	}
 	return words, nil
+}
+
+// withCommentHint extends the error of a line whose words cannot be parsed, if the line seems to end with a comment.
+func withCommentHint(line string, err error) error {
+	if !syntax.HasHashWord(line) {
+		return err
+	}
+	return fmt.Errorf("%w; # begins a comment only at the start of a line", err)
 }
 
 // warn prints a warning about the line that is being parsed.

@@ -290,3 +290,17 @@ func TestScriptNamesItsUnknownOutcome(t *testing.T) {
 	require.Equal(t, statusUnknown, run(ctx, []string{"shell", "--pd", pd}, s))
 	require.Regexp(t, `^tikvx: line 2: .*check with "tikvx outcome \d+-6b"`, out.String())
 }
+
+func TestCommentAfterACommandIsExplained(t *testing.T) {
+	for line, isComment := range map[string]bool{
+		"put a 1 # note": true, "put a 1\t#note": true, "put a 1 # don't": true, "put a 1 # -x": true,
+		"begin # note": true, "scan # note": true, "del a # note": true, "expect a 1 # (old)": true,
+		"put a 1 '# note'": false, "put a 'b # c' d#": false,
+	} {
+		status, _, stderr := callWith(t, line+"\ncommit\n", "shell")
+		require.Equal(t, statusUsage, status, line)
+		require.Equal(t, isComment, strings.Contains(stderr, "# begins a comment only"), stderr)
+	}
+	u := cli{t: t, pd: cluster(t, sim.Config{})}
+	u.expectWithInput("put # #fff\nput a #\nscan\ncommit\n", "#\t#fff\na\t#\n", "shell")
+}

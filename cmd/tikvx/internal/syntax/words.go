@@ -53,6 +53,22 @@ func SplitWords(line string) (words, warnings []string, err error) {
 	return words, warnings, nil
 }
 
+// HasHashWord reports whether a word of the line begins with an unquoted #. After a command, such a word is data, but
+// it may have been meant as the start of a comment.
+func HasHashWord(line string) bool {
+	for {
+		line = strings.TrimLeft(line, blanks)
+		if line == "" || line[0] == '#' {
+			return line != ""
+		}
+		_, rest, _, err := cutWord(line[len(flagWithValue.FindString(line)):])
+		if err != nil {
+			return false
+		}
+		line = rest
+	}
+}
+
 // breaksJSON reports whether a word is valid JSON in single quotes, but invalid once its escapes are decoded.
 func breaksJSON(typed string) bool {
 	if !strings.HasPrefix(typed, "'") || !strings.Contains(typed, `\`) {
