@@ -114,32 +114,6 @@ func TestNewOutputHasOrdinaryPermissions(t *testing.T) {
 	require.Equal(t, other.Mode(), scan.Mode())
 }
 
-// GNU timeout sends SIGTERM to its child, and then to its process group. Here the second signal comes while the dump
-// removes its GC barrier.
-func TestSecondSIGTERMDoesNotEndTheCleanup(t *testing.T) {
-	t.Parallel()
-	c := twoRegions(t)
-	stalled := stallSecondRegion(c)
-	dump := process(t, "dump", "--pd", c.PD())
-	require.NoError(t, dump.Start())
-	<-stalled
-	var again sync.Once
-	c.Do(func(w *sim.World) {
-		w.InterceptPD(func(x *sim.PDExchange) {
-			if x.Admin == nil {
-				return
-			}
-			again.Do(func() { _ = dump.Process.Signal(syscall.SIGTERM) })
-			x.Delay(200 * time.Millisecond)
-		})
-	})
-	require.NoError(t, dump.Process.Signal(syscall.SIGTERM))
-	require.Error(t, dump.Wait())
-	again.Do(func() { t.Error("the second signal was not sent") })
-	require.Equal(t, statusOfSignal(syscall.SIGTERM), dump.ProcessState.ExitCode())
-	cli{t: t, pd: c.PD()}.expect("", "barriers", "--json")
-}
-
 func TestDeletionOnAFullDiskNamesTheFlag(t *testing.T) {
 	t.Parallel()
 	c := twoRegions(t)

@@ -1,0 +1,59 @@
+package main
+
+import (
+	"context"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+)
+
+const (
+	// repeatWindow is the time after the first signal in which further signals are ignored. timeout(1) sends its signal
+	// to the command and then to the process group, and a closed terminal can cause two SIGHUPs.
+	repeatWindow = time.Second
+	// interruptRepeatWindow is that time for SIGINT. It is shorter, so that a second Ctrl-C ends the process.
+	interruptRepeatWindow = 200 * time.Millisecond
+)
+
+// interruption is the cancellation cause of a context that a signal has cancelled.
+type interruption struct{ signal os.Signal }
+
+// Error implements error.
+func (i interruption) Error() string { return i.signal.String() }
+
+// interruptSignals returns the signals after which a command cleans up and exits. SIGHUP is left out if the process
+// ignores it, as under nohup, because a handler would end that.
+func interruptSignals() []os.Signal {
+	if signal.Ignored(syscall.SIGHUP) {
+		return []os.Signal{os.Interrupt, syscall.SIGTERM}
+	}
+	return []os.Signal{os.Interrupt, syscall.SIGTERM, syscall.SIGHUP}
+}
+
+// interruptible returns a context that is cancelled by the first of the [interruptSignals]. After [repeatWindow], a
+// second signal has its default effect, and terminates the process at once.
+func interruptible(parent context.Context) (context.Context, func()) {
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, interruptSignals()...)
+	return cancelOnSignal(parent, signals, func() { signal.Stop(signals) })
+}
+
+// cancelOnSignal returns a context that the first signal cancels. It calls stopHandling when that signal's window for
+// repetitions has passed.
+func cancelOnSignal(parent context.Context, signals <-chan os.Signal, stopHandling func()) (context.Context, func()) {
+	ctx, cancel := context.WithCancelCause(parent)
+	go func() {
+		select {
+		case s := <-signals:
+			window := repeatWindow
+			if s == os.Interrupt {
+				window = interruptRepeatWindow
+			}
+			time.AfterFunc(window, stopHandling)
+			cancel(interruption{s})
+		case <-ctx.Done():
+		}
+	}()
+	return ctx, func() { cancel(nil) }
+}
