@@ -48,7 +48,7 @@ func destroyRangeCommand(t *target) *cobra.Command {
 					return err
 				}
 				if since != "" && !yes {
-					if err := t.confirm(ctx, "destroy all keys "+bounds.keys.describeRange(r)+where); err != nil {
+					if err := t.confirm(ctx, "destroy "+t.allKeys(false)+bounds.keys.describeRange(r)+where); err != nil {
 						return err
 					}
 				}

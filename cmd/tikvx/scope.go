@@ -2,34 +2,79 @@ package main
 
 import (
 	"context"
-	"errors"
-	"slices"
 	"strings"
 
 	"github.com/tikvx/tikvx"
 )
 
-// scope describes the cluster and keyspace of the range, for a confirmation prompt. If a cluster has keyspaces, its
-// stores reject most requests that name none. For a command that they would execute across all keyspaces instead, scope
-// fails without --all-keyspaces.
+// scope describes the cluster and keyspace of the range, for a confirmation prompt. For a command that the stores would
+// execute across keyspaces, scope fails without --keyspace or --all-keyspaces.
 func (r *rangeFlags) scope(ctx context.Context, db *tikvx.Client, t *target) (string, error) {
-	cluster := "the cluster at " + escaped(strings.Join(t.pd, ","))
-	if t.keyspace != "" {
-		if r.allKeyspaces {
-			return "", usageError("--keyspace and --all-keyspaces cannot be used together")
-		}
-		return " in the keyspace " + escaped(t.keyspace) + " of " + cluster, nil
+	switch {
+	case t.keyspace != "" && r.allKeyspaces:
+		return "", usageError("--keyspace and --all-keyspaces cannot be used together")
+	case t.keyspace != "":
+		return " in " + t.describe(), nil
+	case r.crossesKeyspaces:
+		return r.scopeAcrossKeyspaces(ctx, db, t)
 	}
-	list, err := db.Admin().Keyspaces(ctx)
-	if err != nil && !errors.Is(err, tikvx.ErrUnsupported) { // an old PD has no keyspaces
-		return "", err
+	if uses, err := t.usesKeyspaces(ctx, db, nil); err != nil || !uses {
+		return " in " + t.describe(), err
 	}
-	if !slices.ContainsFunc(list, func(k tikvx.Keyspace) bool { return k.Name != "DEFAULT" }) {
-		return " in " + cluster, nil
+	return " outside the keyspaces of " + t.describe() + ", where TiDB keeps its data (--keyspace selects a keyspace)", nil
+}
+
+func (r *rangeFlags) scopeAcrossKeyspaces(ctx context.Context, db *tikvx.Client, t *target) (string, error) {
+	if listed, err := listsKeyspaces(ctx, db); err != nil || !listed {
+		return " in " + t.describe(), err
 	}
-	if r.crossesKeyspaces && !r.allKeyspaces {
+	if !r.allKeyspaces {
 		return "", usageError("the cluster has several keyspaces: select one with --keyspace, " +
 			"or all of them with --all-keyspaces")
 	}
-	return " in all keyspaces of " + cluster, nil
+	bounds, err := r.parse()
+	switch start, end := string(bounds.Start), string(bounds.End); { // a keyspace's transactional keys begin with x
+	case start > "x", end != "" && end < "y":
+		return " in " + t.describe() + " (the bounds must include the keyspace prefix, and do not apply within each " +
+			"keyspace; TiDB's keys begin with m or t)", err
+	case start < "u":
+		return " in all keyspaces of " + t.describe() + ", and in TiDB's data outside them", err
+	}
+	return " in all keyspaces of " + t.describe(), err
+}
+
+// describe names the command's cluster, and its keyspace if it has one.
+func (t *target) describe() string {
+	cluster := "the cluster at " + escaped(strings.Join(t.pd, ","))
+	if t.keyspace == "" {
+		return cluster
+	}
+	return "the keyspace " + escaped(t.keyspace) + " of " + cluster
+}
+
+// allKeys names the kind of keys that a command changes, for a confirmation prompt. A keyspace can hold both kinds.
+func (t *target) allKeys(raw bool) string {
+	switch {
+	case raw:
+		return "all raw keys "
+	case t.keyspace != "":
+		return "all transactional keys "
+	}
+	return "all keys "
+}
+
+// requireKeyspace rejects a deletion of r that names no keyspace, if the cluster uses keyspaces. The stores would apply
+// it to TiDB's keys if the range begins with m or t (TiKV: src/storage/mod.rs: check_api_version).
+func (t *target) requireKeyspace(ctx context.Context, db *tikvx.Client, r tikvx.KeyRange) error {
+	if t.keyspace != "" || t.simulated || t.hasNoKeyspaces {
+		return nil
+	}
+	if uses, err := t.usesKeyspaces(ctx, db, r.Start); err != nil || !uses {
+		return err
+	}
+	text := "nothing was deleted: the cluster has keyspaces; name a keyspace with --keyspace"
+	if t.shell != nil {
+		text += " when you start tikvx shell"
+	}
+	return usageError(text)
 }

@@ -2,7 +2,9 @@ package main
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -10,6 +12,8 @@ import (
 
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/serve"
+	"github.com/tikvx/tikvx/ports"
 )
 
 // Without --keyspace a range would span all keyspaces, so destructive commands need --all-keyspaces. The confirmation
@@ -38,10 +42,95 @@ func TestRangeAcrossKeyspacesNeedsFlag(t *testing.T) {
 			require.Contains(t, stderr, where, name)
 		}
 	}
-	status, _, stderr := callWith(t, "yes\n", "delete-range", "--all", "--all-versions", "--pd", u.pd)
-	require.NotZero(t, status)
-	require.Contains(t, stderr, "from the first key to the last key in all keyspaces of the cluster at "+u.pd)
 	u.expect("a\tkept\n", "scan", "--keyspace", "shop")
+}
+
+func TestDeleteRangeNeedsKeyspace(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		api      sim.API
+		keyspace string
+	}{{sim.APIV2, "shop"}, {sim.APIV2, defaultKeyspace}, {sim.APIAny, "shop"}} {
+		u := cli{t: t, pd: cluster(t, sim.Config{API: c.api})}
+		if c.keyspace != defaultKeyspace {
+			u.createShop()
+		}
+		u.expect("", "put", "tmp/1", "user", "--keyspace", c.keyspace)
+		u.expect("", "put", "tmp/1", "TiDB")
+		for line, input := range map[string]string{
+			"delete-range --prefix tmp/":                      "yes\n",
+			"delete-range --prefix tmp/ --yes":                "",
+			"delete-range --prefix tmp/ --yes --all-versions": "",
+			"delete-range --all --yes --raw":                  "",
+			"shell":                                           "delete-range --prefix tmp/\ncommit\n",
+		} {
+			status, out, stderr := callWith(t, input, strings.Fields(line+" --pd "+u.pd)...)
+			require.Equal(t, statusUsage, status, "%v, %s: %s", c, line, stderr)
+			require.Contains(t, stderr, "name a keyspace with --keyspace")
+			require.NotContains(t, stderr, "this will")
+			require.Empty(t, out)
+		}
+		u.expect("1 keys deleted\n", "delete-range", "--prefix", "tmp/", "--yes", "--keyspace", c.keyspace)
+		u.expect("TiDB", "get", "tmp/1")
+	}
+}
+
+func (u cli) createShop() {
+	u.t.Helper()
+	u.expect("keyspace  name  state\n1         shop  enabled\n", "keyspaces", "create", "shop")
+}
+
+// PD lists keyspaces also for stores that cannot serve them, where --keyspace would be no remedy.
+func TestDeleteRangeNeedsNoKeyspaceWithAPIVersion1(t *testing.T) {
+	t.Parallel()
+	u := cli{t: t, pd: cluster(t, sim.Config{API: sim.APIV1})}
+	raw := cli{t: t, pd: cluster(t, sim.Config{API: sim.APIV1TTL, RawKeys: true})}
+	for _, prepare := range []func(cli){func(cli) {}, cli.createShop} {
+		prepare(u)
+		u.expect("", "put", "k", "v")
+		u.expectWithInput("delete-range --all\nscan\nrollback\n", "", "shell")
+		u.expect("1 keys deleted\n", "delete-range", "--all", "--yes")
+		prepare(raw)
+		raw.expect("", "delete-range", "--all", "--yes", "--raw")
+	}
+}
+
+func TestDeleteRangeWithoutListOfKeyspaces(t *testing.T) {
+	t.Parallel()
+	for api, want := range map[sim.API]int{sim.APIV1: statusOK, sim.APIV2: statusUsage} {
+		world, err := sim.New(sim.Config{API: api})
+		require.NoError(t, err)
+		world.InterceptPD(func(x *sim.PDExchange) {
+			if x.Admin != nil && x.Admin.Kind == ports.AdminKeyspaces {
+				x.Drop()
+			}
+		})
+		c, err := serve.Start(world, serve.Config{})
+		require.NoError(t, err)
+		t.Cleanup(c.Close)
+		status, _, stderr := call(t, "delete-range", "--prefix", "tmp/", "--yes", "--pd", c.PD())
+		require.Equal(t, want, status, stderr)
+	}
+}
+
+func TestPromptsNameWhatTheCommandReaches(t *testing.T) {
+	u := cli{t: t, pd: cluster(t, sim.Config{API: sim.APIV2})}
+	u.createShop()
+	t.Chdir(t.TempDir())
+	require.NoError(t, os.WriteFile("rows.csv", []byte("key,value\ntmp/1,x\n"), 0o600))
+	const destroy, flashback = "destroy-range --unused-since 0s ", "flashback --at 0s --job job.json "
+	for line, want := range map[string]string{
+		"load rows.csv --replace --prefix tmp/":     "outside the keyspaces of the cluster",
+		"delete-range --all --keyspace shop":        "delete all transactional keys from",
+		"delete-range --all --keyspace shop --raw":  "delete all raw keys from",
+		destroy + "--all-keyspaces --prefix tmp/":   "do not apply within each keyspace",
+		flashback + "--all-keyspaces --prefix tmp/": "do not apply within each keyspace",
+		flashback + "--all-keyspaces --all":         "and in TiDB's data outside them",
+	} {
+		status, _, stderr := callWith(t, "no\n", strings.Fields(line+" --pd "+u.pd)...)
+		require.Equal(t, statusUsage, status, stderr)
+		require.Contains(t, stderr, want, line)
+	}
 }
 
 // An empty flag value, as from an unset shell variable, must not be treated as the flag's default.

@@ -94,6 +94,11 @@ var errTrial = errors.New("the script ends with rollback")
 func (s *script) run(ctx context.Context, db *tikvx.Client, t *target) error {
 	ctx, cancel := (&statement{timeout: cmp.Or(s.end.timeout, t.timeout)}).limit(ctx)
 	defer cancel()
+	for _, step := range s.steps {
+		if err := step.job.checkCluster(ctx, db); err != nil {
+			return step.failed(err)
+		}
+	}
 	var out, notes bytes.Buffer
 	original := t.streams
 	t.out, t.stderr = &out, &notes

@@ -8,7 +8,7 @@ import (
 	"os"
 	"os/signal"
 	"strings"
-	"syscall"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -41,7 +41,7 @@ type session struct {
 	failedOutside bool
 }
 
-// runTerminal reads and runs commands until exit, Ctrl-D or SIGTERM.
+// runTerminal reads and runs commands until exit, Ctrl-D, SIGTERM or SIGHUP.
 func (s *interpreter) runTerminal(cmd *cobra.Command, opt tikvx.ClientOption) error {
 	// The first signal cancels the command's context for good, so that context applies only until the client is open.
 	ctx, cancel := context.WithCancel(context.WithoutCancel(cmd.Context()))
@@ -51,8 +51,9 @@ func (s *interpreter) runTerminal(cmd *cobra.Command, opt tikvx.ClientOption) er
 	return s.open(cmd, func(ctx context.Context, db *tikvx.Client) error {
 		t := s.t
 		se := &session{interpreter: s, db: db, signals: make(chan os.Signal, 2), out: t.out}
-		signal.Notify(se.signals, os.Interrupt, syscall.SIGTERM)
-		defer signal.Stop(se.signals)
+		signal.Notify(se.signals, interruptSignals()...)
+		// The repetition of a signal must not end the process while the client is being closed.
+		defer time.AfterFunc(repeatWindow, func() { signal.Stop(se.signals) })
 		if !detach() {
 			return context.Canceled
 		}
@@ -96,7 +97,7 @@ func (s *session) run(ctx context.Context) error {
 		var err error
 		received := s.untilSignal(ctx, func(ctx context.Context) { done, err = s.step(ctx) })
 		switch {
-		case received == syscall.SIGTERM:
+		case received != nil && received != os.Interrupt:
 			return interruption{received}
 		case done:
 			return err
@@ -111,7 +112,7 @@ func (s *session) run(ctx context.Context) error {
 	}
 }
 
-// untilSignal calls f with a context that SIGINT and SIGTERM cancel. It returns the signal, or nil.
+// untilSignal calls f with a context that the [interruptSignals] cancel. It returns the signal, or nil.
 func (s *session) untilSignal(ctx context.Context, f func(context.Context)) os.Signal {
 	ctx, cancel := context.WithCancel(ctx)
 	received := make(chan os.Signal)
@@ -235,6 +236,9 @@ func (s *session) execute(ctx context.Context, st *statement) (err error) {
 		s.tx, err = s.db.Begin(ctx, shellTxn())
 		return err
 	case s.tx != nil:
+		if err := st.job.checkCluster(ctx, s.db); err != nil {
+			return err
+		}
 		return st.job.inTxn(ctx, s.tx)
 	default:
 		return st.job.do(ctx, s.db)

@@ -188,3 +188,21 @@ func TestShellCompletesAndRecallsLines(t *testing.T) {
 	s.send("\x1b[A\x1b[A\r", "76616c7565\n", idlePrompt)
 	s.leave("\x04")
 }
+
+func TestShellEndsAtHangup(t *testing.T) {
+	deliverHangups(t)
+	s := startShell(t)
+	s.send("begin\r", txnPrompt)
+	require.NoError(t, s.cmd.Process.Signal(syscall.SIGHUP))
+	s.send("", "rolled back")
+	status, shown := s.end()
+	require.Equal(t, 129, status, shown)
+}
+
+func TestShellNeedsKeyspaceToDeleteARange(t *testing.T) {
+	s := startShell(t, "--pd", cluster(t, sim.Config{API: sim.APIV2}))
+	s.send("delete-range --prefix tmp/\r", "--keyspace when you start", idlePrompt)
+	s.send("begin\r", txnPrompt)
+	s.send("delete-range --prefix tmp/\r", "--keyspace when you start", "(failed)> ")
+	s.leave("\x04")
+}

@@ -48,6 +48,8 @@ type target struct {
 	group string
 	// simulated is set if the command runs on its own simulated cluster.
 	simulated bool
+	// hasNoKeyspaces is set once the cluster is known not to use keyspaces, so that the shell checks only once.
+	hasNoKeyspaces bool
 	// shell is set while the commands are lines of the shell.
 	shell *interpreter
 }
@@ -174,6 +176,16 @@ type job struct {
 	do      func(ctx context.Context, db *tikvx.Client) error
 	// inTxn does the work in a transaction of the shell. It is nil if the job cannot be part of one.
 	inTxn func(ctx context.Context, tx *tikvx.Txn) error
+	// beforeTxn, if set, checks the cluster before inTxn is called.
+	beforeTxn func(ctx context.Context, db *tikvx.Client) error
+}
+
+// checkCluster calls beforeTxn, if that is set.
+func (j *job) checkCluster(ctx context.Context, db *tikvx.Client) error {
+	if j.beforeTxn == nil {
+		return nil
+	}
+	return j.beforeTxn(ctx, db)
 }
 
 // isLimited reports whether --timeout limits the whole job. explicit is false if the flag has its default.
