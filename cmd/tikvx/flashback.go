@@ -142,7 +142,7 @@ func (f *flashbackFlags) begin(t *target) (flashbackRun, error) {
 			return tikvx.RangeReport{}, err
 		}
 		if !f.yes {
-			what := "lock all keys " + f.bounds.keys.describeRange(r) + where +
+			what := "lock " + t.allKeys(false) + f.bounds.keys.describeRange(r) + where +
 				", and undo what was written since " + formatTime(at)
 			what += " (whatever writes or locks these keys must be stopped, or stores can crash)"
 			if err := t.confirm(ctx, what); err != nil {
@@ -255,5 +255,5 @@ func writeJobFile(path string, j storedFlashback) error {
 	if err = cmp.Or(err, file.Sync(), file.Close()); err != nil {
 		return errors.Join(err, os.Remove(file.Name()))
 	}
-	return replaceFile(path, file.Name())
+	return systemFolder().replaceFile(path, file.Name())
 }

@@ -1,0 +1,79 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+)
+
+// folderCalls has the calls that a folder may forbid although it permits new files, as an append-only folder or a
+// mounted bucket does.
+type folderCalls struct {
+	rename func(from, to string) error
+	remove func(path string) error
+}
+
+func systemFolder() folderCalls { return folderCalls{rename: os.Rename, remove: os.Remove} }
+
+// errPartialRemains means that replaceFile has succeeded except for the removal of the partial file.
+var errPartialRemains = errors.New("its temporary copy remains")
+
+// replaceFile moves the closed file partial to path. It follows a symbolic link at path, and preserves permissions,
+// owner and hard links. If a rename cannot do that, or fails, the content is copied, and partial is then removed.
+func (f folderCalls) replaceFile(path, partial string) error {
+	resolved, err := filepath.EvalSymlinks(path)
+	isNew := err != nil
+	if isNew {
+		resolved = path
+	}
+	if (isNew || copyAttributes(partial, resolved)) && f.rename(partial, resolved) == nil {
+		return syncName(path)
+	}
+	if err := f.copyFile(resolved, partial, isNew); err != nil {
+		return fmt.Errorf("replace %s: %w; the complete output is in %s", path, err, partial)
+	}
+	if err := f.remove(partial); err != nil {
+		return fmt.Errorf("%s is complete, but %w: %w", path, errPartialRemains, err)
+	}
+	return nil
+}
+
+// copyAttributes gives partial the owner and permissions of path, and reports whether it can take the place of path.
+// A rename would leave other hard links with the old content.
+func copyAttributes(partial, path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && hasOneLink(path, info) && copyOwner(partial, info) && os.Chmod(partial, info.Mode().Perm()) == nil
+}
+
+// copyFile copies the content of partial to path. A new file gets the permissions of partial, and is removed if the
+// copy fails.
+func (f folderCalls) copyFile(path, partial string, isNew bool) error {
+	from, err := os.Open(partial)
+	if err != nil {
+		return err
+	}
+	defer from.Close()
+	info, err := from.Stat()
+	if err != nil {
+		return err
+	}
+	flag := os.O_TRUNC
+	if isNew {
+		flag = os.O_CREATE | os.O_EXCL
+	}
+	to, err := os.OpenFile(path, os.O_WRONLY|flag, info.Mode().Perm())
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(to, from)
+	switch err = cmp.Or(err, to.Sync(), to.Close()); {
+	case !isNew:
+		return err
+	case err != nil:
+		return errors.Join(err, f.remove(path))
+	}
+	return syncName(path)
+}
