@@ -81,7 +81,7 @@ func (r *pageRun) startReal(name clusterName) string {
 	r.t.Cleanup(func() { require.NoError(r.t, conn.Close()) })
 	c := realCluster{conn, bufio.NewReader(conn)}
 	r.real = append(r.real, c)
-	return c.ask(r.t, fmt.Sprint(name.needs, " ", name.raw))
+	return c.ask(r.t, fmt.Sprint(name.needs, " ", r.raw))
 }
 
 // startService runs a service until the end of the page. It must not end earlier, and must then exit with status 0.

@@ -16,8 +16,10 @@
 //     variables and here-documents work. Lines that set up a clone (make, git, go, cd) are left out.
 //   - Each page has its own scratch folder and its own empty clusters. Files and keys last until the end of the page,
 //     variables until the end of the block.
-//   - Each address, such as 127.0.0.1:2379 or new-pd:2379, stands for a cluster of "tikvx serve". A block that uses
-//     raw keys gets separate clusters.
+//   - Each address, such as 127.0.0.1:2379 or new-pd:2379, stands for a cluster of "tikvx serve". It serves raw keys
+//     if the first block that needs it uses them. All later blocks share it, as they do for a reader.
+//   - A block of "tikvx watch" lines is run even if it is marked as not run, unless the reason has the word "needs".
+//     Each watch gets --snapshot, and is stopped at its first change or at the end of its snapshot.
 //   - TIKVX_PD names the cluster at 127.0.0.1:2379 only after the page has mentioned that variable.
 //   - A "tikvx serve" line in a block replaces the cluster at its address, unless it has --faults.
 //   - Prompts are confirmed, and "gc" is a dry run.
@@ -34,6 +36,7 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -71,6 +74,8 @@ func TestCommandsOfPages(t *testing.T) {
 				switch {
 				case b.file != "":
 					require.NoError(t, os.WriteFile(filepath.Join(r.folder, b.file), []byte(b.text), 0o600))
+				case *realClusters == "" && watchesPattern.MatchString(b.text) && !strings.Contains(b.notRun, "needs"):
+					r.watch(b)
 				case b.runnable():
 					runChecks(t, b)
 					out := r.run(b)
@@ -162,6 +167,7 @@ func documentedProgram(t *testing.T) (program, test string) {
 
 var (
 	servePattern   = regexp.MustCompile(`^tikvx serve`)
+	watchesPattern = regexp.MustCompile(`^(tikvx watch .*\n)+$`)
 	listenPattern  = regexp.MustCompile(`--listen[ =](\S+)`)
 	rawPattern     = regexp.MustCompile(`--raw\b|tikvx (\S+ \S+ )?raw `)
 	addressPattern = regexp.MustCompile(`(?:(?:[\w.-]+|\[[\w:]+\]):\d*23[78]\d,?)+`)
@@ -183,8 +189,8 @@ type pageRun struct {
 	path, folder string
 	// clusters has the endpoints of the clusters that were started.
 	clusters map[clusterName]string
-	// knowsPD is that of the current block.
-	knowsPD bool
+	// knowsPD is that of the current block, and raw is set if that block uses raw keys.
+	knowsPD, raw bool
 
 	// real lists the real clusters. backup is the folder of the last backup service, as the page names it. mustWait is
 	// set from the start of a service until the other clients have worked beside it.
@@ -193,10 +199,9 @@ type pageRun struct {
 	mustWait bool
 }
 
-// clusterName identifies a cluster by its documented address and its kind of keys.
+// clusterName identifies a cluster by its documented address and by what its blocks need.
 type clusterName struct {
 	address string
-	raw     bool
 	// needs is the result of [clusterNeeds], or "" without real clusters.
 	needs string
 }
@@ -209,7 +214,7 @@ func (n clusterName) at(address string) clusterName {
 
 // kindOf returns the kind of cluster that a block needs, without an address.
 func kindOf(text string) clusterName {
-	kind := clusterName{raw: rawPattern.MatchString(text)}
+	var kind clusterName
 	if *realClusters != "" {
 		kind.needs = clusterNeeds(text)
 	}
@@ -221,6 +226,7 @@ func (r *pageRun) run(b block) string {
 	var out, script string
 	kind := kindOf(b.text)
 	r.knowsPD = b.knowsPD
+	r.raw = rawPattern.MatchString(b.text)
 	for line := range strings.Lines(strings.ReplaceAll(b.text, "\\\n", " ")) {
 		switch line = strings.TrimSuffix(line, "\n"); {
 		case servePattern.MatchString(line):
@@ -236,6 +242,27 @@ func (r *pageRun) run(b block) string {
 		}
 	}
 	return timePattern.ReplaceAllString(out+r.script(script, kind), "")
+}
+
+// watch runs each line of a block of watches until it has printed a change or a complete snapshot.
+func (r *pageRun) watch(b block) {
+	r.knowsPD, r.raw = b.knowsPD, false
+	for line := range strings.Lines(b.text) {
+		cmd := r.command(strings.Replace(line, "tikvx watch", "exec tikvx watch --snapshot", 1), kindOf(line))
+		var stderr bytes.Buffer
+		cmd.Stderr = &stderr
+		out, err := cmd.StdoutPipe()
+		require.NoError(r.t, err)
+		require.NoError(r.t, cmd.Start())
+		stuck := time.AfterFunc(time.Minute, func() { _ = cmd.Process.Kill() })
+		for lines, inSnapshot := bufio.NewScanner(out), true; inSnapshot && lines.Scan(); {
+			inSnapshot = !strings.Contains(line, "--since") && !strings.Contains(lines.Text(), "complete")
+		}
+		stuck.Stop()
+		_ = cmd.Process.Signal(syscall.SIGTERM) // Wait reports an earlier end
+		_, _ = io.Copy(io.Discard, out)
+		require.NoError(r.t, cmd.Wait(), "%s%s", line, &stderr)
+	}
 }
 
 // serve runs a documented "serve" command on a free port.
@@ -258,7 +285,7 @@ func (r *pageRun) endpoint(name clusterName) string {
 	case *realClusters != "":
 		r.clusters[name] = r.startReal(name)
 	default:
-		line := fmt.Sprint("tikvx serve --listen 127.0.0.1:0 --raw=", name.raw)
+		line := fmt.Sprint("tikvx serve --listen 127.0.0.1:0 --raw=", r.raw)
 		r.clusters[name] = startServer(r.t, r.folder, r.path, line)
 	}
 	return r.clusters[name]
@@ -311,7 +338,7 @@ func TestExamplesOfHelp(t *testing.T) {
 	examples := 0
 	for _, name := range []string{
 		"", "put", "get", "del", "scan", "count", "gc", "gc status", "barriers", "barriers set", "external-timestamp",
-		"keyspaces", "regions", "stores", "split", "locks", "leases", "delete-range", "serve", "demo",
+		"regions", "stores", "split", "locks", "leases", "delete-range", "keyspaces", "serve", "demo",
 	} {
 		cmd, _, err := rootCommand(&target{}).Find(strings.Fields(name))
 		require.NoError(t, err)
