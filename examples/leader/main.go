@@ -112,8 +112,10 @@ func run(ctx context.Context, open func(name string) (*tikvx.Client, error), out
 	defer func() {
 		stop(nil)
 		workers.Wait()
+		closeCtx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+		defer cancel()
 		for _, db := range clients {
-			_ = db.Close(context.Background()) // the workers have released their leases
+			_ = db.Close(closeCtx) // the workers have released their leases
 		}
 	}()
 	for _, name := range []string{"ada", "bob", "cat"} {

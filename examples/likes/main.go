@@ -7,18 +7,37 @@ import (
 	"fmt"
 	"log"
 	"net/http"
+	"os/signal"
+	"syscall"
+	"time"
 
 	"github.com/tikvx/tikvx"
 )
 
 func main() {
-	ctx := context.Background()
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
+	defer stop()
 	db, err := tikvx.Open(ctx, []string{"127.0.0.1:2379"}) // PD's address
 	if err != nil {
 		log.Fatal(err)
 	}
-	err = http.ListenAndServe("127.0.0.1:8080", routes(db))
-	log.Fatal(errors.Join(err, db.Close(ctx)))
+	server := &http.Server{Addr: "127.0.0.1:8080", Handler: routes(db)}
+	failed := make(chan error, 1)
+	go func() { failed <- server.ListenAndServe() }()
+	select {
+	case err = <-failed:
+	case <-ctx.Done():
+	}
+	if err = errors.Join(err, stopInTime(server.Shutdown), stopInTime(db.Close)); err != nil {
+		log.Fatal(err)
+	}
+}
+
+// stopInTime gives one step of the shutdown 10 s. Kubernetes allows 30 s for all steps.
+func stopInTime(stop func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	defer cancel()
+	return stop(ctx)
 }
 
 func routes(db *tikvx.Client) http.Handler {

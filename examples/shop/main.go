@@ -22,6 +22,9 @@ import (
 	"github.com/tikvx/tikvx"
 )
 
+// stopTimeout limits each of the two steps of a shutdown. Together they fit into the 30 s that Kubernetes allows.
+const stopTimeout = 10 * time.Second
+
 func main() {
 	if err := serve(context.Background(), os.Args[1:]...); err != nil {
 		log.Fatal(err)
@@ -44,7 +47,13 @@ func serve(ctx context.Context, args ...string) error {
 	if err != nil {
 		return err
 	}
-	defer db.Close(context.WithoutCancel(ctx))
+	defer func() {
+		closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
+		defer cancel()
+		if err := db.Close(closing); err != nil {
+			log.Print(err)
+		}
+	}()
 
 	s := &shop{db: db, peer: *peer, recalled: map[string]bool{}}
 	server := &http.Server{Addr: *listen, Handler: s.routes(), ReadHeaderTimeout: time.Minute}
@@ -55,7 +64,7 @@ func serve(ctx context.Context, args ...string) error {
 		return err
 	case <-ctx.Done():
 	}
-	draining, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
+	draining, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 	defer cancel()
 	return errors.Join(server.Shutdown(draining), server.Close())
 }
