@@ -39,6 +39,30 @@ func TestQueueStoresWhatItReports(t *testing.T) {
 	})
 }
 
+// The package's comment gives these remedies for a dead worker, and for a job that crashes its worker.
+func TestClaimedJobIsFreedOnlyUnderItsWorkersName(t *testing.T) {
+	withJobs(t, 3, func(w *simtest.World, queue *Queue) {
+		ctx := w.Context()
+		claim := func(worker string) Job {
+			job, _, err := queue.Claim(ctx, worker)
+			w.NoErr(err)
+			return job
+		}
+		work := func(worker string) (did []Job) {
+			w.NoErr(Work(ctx, queue, worker, func(job Job) { did = append(did, job) }))
+			return did
+		}
+		orphan, poison := claim("dead"), claim("crashing")
+		require.Len(w, work("other"), 1)
+		require.Equal(w, []Job{orphan}, work("dead"))
+
+		require.Equal(w, poison, claim("crashing"))
+		w.NoErr(queue.Finish(ctx, "crashing", poison))
+		w.NoErr(queue.Add(ctx, poison))
+		require.Empty(w, work("crashing"))
+	})
+}
+
 func TestWorkEndsOnAClosedClient(t *testing.T) {
 	result := simtest.Try(t, sim.Config{}, 1, func(w *simtest.World, _ *tikvx.Client) {
 		db := w.Client("closed")
