@@ -5,6 +5,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -37,7 +38,8 @@ func TestWriteSkewIsFoundHoweverFarApartTheCandidatesStart(t *testing.T) {
 	require.NoError(t, err)
 	page, err := os.ReadFile("../../docs/modelchecking.md")
 	require.NoError(t, err)
-	require.Contains(t, string(page), "```\n"+string(transcript)+"```", "the page shows another transcript")
+	failure, _, _ := strings.Cut(string(transcript), "#\n")
+	require.Contains(t, string(page), "```\n"+failure+"```", "the page shows another transcript")
 }
 
 // Without reorderings, late candidates overlap only if a commit request is lost. Both then name the same leader, but

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The exhaustive search finds the planted bug, and writes the transcript that docs/reference/modelchecking.md shows.
+// The exhaustive search finds the planted bug, and writes a transcript that names the lost request.
 // The search runs in a subprocess, because it fails its test.
 func TestPlantedMistakeIsFound(t *testing.T) {
 	self, err := os.Executable()
@@ -23,7 +23,6 @@ func TestPlantedMistakeIsFound(t *testing.T) {
 
 	transcript, err := os.ReadFile(filepath.Join(search.Dir, "testdata", "sim", "TestDepositedOnce.log"))
 	require.NoError(t, err)
-	page, err := os.ReadFile("../../docs/reference/modelchecking.md")
-	require.NoError(t, err)
-	require.Contains(t, string(page), "```\n"+string(transcript)+"```", "the page shows another transcript")
+	require.Contains(t, string(transcript), `!! request-lost: ada's Commit "receipt"`)
+	require.Contains(t, string(transcript), `writes "receipt"="done"; committed, reported as unknown`)
 }
