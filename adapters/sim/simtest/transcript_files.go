@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 )
 
@@ -57,12 +58,12 @@ func (f transcriptFiles) all() ([]string, error) {
 func storedTranscripts(first string) (paths []string, _ error) {
 	dir, test := filepath.Dir(first), strings.TrimSuffix(filepath.Base(first), ".log")
 	entries, err := os.ReadDir(dir)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ENAMETOOLONG) {
 		return nil, err
 	}
 	for _, entry := range entries { // they are sorted, so the first transcript comes first
 		suffix, found := strings.CutPrefix(entry.Name(), test)
-		if found && suffix != "" && transcriptSuffix.FindString(suffix) == suffix {
+		if found && !entry.IsDir() && suffix != "" && transcriptSuffix.FindString(suffix) == suffix {
 			paths = append(paths, filepath.Join(dir, entry.Name()))
 		}
 	}

@@ -17,16 +17,21 @@ import (
 var unportable = regexp.MustCompile(`[^\pL0-9#&()+,\-.=@\[\]^_{}~]`)
 
 // reserved matches the names of Windows' devices and of Git's directory, and those that are empty or end with a dot.
-var reserved = regexp.MustCompile(`(?i)^(con|prn|aux|nul|com[0-9]|lpt[0-9])(\.|$)|^\.git$|\.$|^$`)
+var reserved = regexp.MustCompile(`(?i)^(con|prn|aux|nul|com[0-9]|lpt[0-9])(\.|$)|^(\.git|git~1)$|\.$|^$`)
+
+// ambiguous matches the names whose directory or file could be taken for a transcript of another test.
+var ambiguous = regexp.MustCompile(`(?i)(\.log|~[0-9a-f]{8})$`)
 
 // maxNameLength is the most bytes of a name. It leaves room for two hashes and an extension in a file's 255 bytes.
 const maxNameLength = 200
 
 // portableName returns the name that one level of a test's name has in dir. It adds a hash if some system would reject
-// the name, or if dir has a name that differs only in case, which would be the same file on macOS and Windows.
+// the name, if it is ambiguous, or if dir has a name that differs only in case, which would be the same file on macOS
+// and Windows.
 func portableName(dir, name string) string {
 	hashed := hashedName(name)
-	if unportable.MatchString(name) || reserved.MatchString(name) || len(name) > maxNameLength {
+	rejected := unportable.MatchString(name) || reserved.MatchString(name) || len(name) > maxNameLength
+	if rejected || ambiguous.MatchString(name) {
 		return hashed
 	}
 	entries, _ := os.ReadDir(dir) // reading or writing the transcripts reports an error

@@ -41,6 +41,7 @@ func TestTranscriptsHavePortableNames(t *testing.T) {
 		`T/<>:|?*\$%!;/fast`:           `/T/_{11}-\w{8}/fast`,
 		"T/Aux.go/nul":                 `/T/Aux_go-\w{8}/nul-\w{8}`,
 		"T/../.git/etc./fast":          `/T/__-\w{8}/_git-\w{8}/etc_-\w{8}/fast`,
+		"T/GIT~1/a.LOG/b~0123abcd":     `/T/GIT~1-\w{8}/a_LOG-\w{8}/b~0123abcd-\w{8}`,
 		"T//users/":                    `/T/_-\w{8}/users/_-\w{8}`,
 		"T/" + strings.Repeat("長", 90): `/T/長{33}-\w{8}`,
 	} {
@@ -68,15 +69,27 @@ func TestNamesThatDifferInCaseShareNoFile(t *testing.T) {
 	}
 }
 
+func TestNamesThatResembleATranscriptShareNoFile(t *testing.T) {
+	for _, tests := range [][2]string{{"T/a", "T/a.log/fast"}, {"T/a.log/fast", "T/a"}, {"T/a~0123abcd", "T/a"}} {
+		dir := t.TempDir()
+		first := storeUnder(t, dir, tests[0])
+		requireTranscripts(t, dir, tests[1])
+		requireTranscripts(t, dir, tests[1], storeUnder(t, dir, tests[1]))
+		requireTranscripts(t, dir, tests[0], first)
+	}
+}
+
 func TestTranscriptsUnderUnchangedNamesAreReplayed(t *testing.T) {
 	for test, saved := range map[string]string{
 		"T/user's_cart": "/T/user's_cart", "T/100%/fast": "/T/100%/fast", "T//users/1": "/T/users/1",
+		"T/a.log/fast": "/T/a.log/fast",
 	} {
 		dir := t.TempDir()
 		first, further := saved+".log", saved+"~0123abcd.log"
 		require.NoError(t, new(Transcript).Write(dir+first))
 		require.NoError(t, new(Transcript).Write(dir+further))
 		requireTranscripts(t, dir, test, first, further)
+		requireTranscripts(t, dir, "T/a")
 		requireTranscripts(t, dir, test, storeUnder(t, dir, test), first, further)
 	}
 }
@@ -84,7 +97,9 @@ func TestTranscriptsUnderUnchangedNamesAreReplayed(t *testing.T) {
 func TestPassingTestPassesUnderAnyName(t *testing.T) {
 	t.Chdir(t.TempDir())
 	require.NoError(t, os.MkdirAll(filepath.Join("testdata", "sim", t.Name()), 0o755))
-	for _, name := range []string{"amount > balance", strings.Repeat("long ", 52), "who wins?/the first"} {
+	for _, name := range []string{
+		"amount > balance", strings.Repeat("long ", 52), "who wins?/the first", strings.Repeat("a level of a path/", 250),
+	} {
 		t.Run(name, func(t *testing.T) { Run(t, sim.Config{}, func(*World, *app.Client) {}) })
 	}
 }
