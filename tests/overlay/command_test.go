@@ -46,7 +46,7 @@ func TestCommandInAUsersModule(t *testing.T) {
 	require.NotContains(t, out, "not repeat")
 	failure := regexp.MustCompile(`check: drew \d+`).FindString(out)
 	require.NotEmpty(t, failure, out)
-	replays := regexp.MustCompile(command+" -tags=a,b -run .*").FindAllString(out, -1)
+	replays := regexp.MustCompile(command+" '-tags=a,b' -run .*").FindAllString(out, -1)
 	require.Len(t, replays, 2, out)
 	for _, line := range replays {
 		out, err = shell(line)
@@ -61,6 +61,13 @@ func TestCommandInAUsersModule(t *testing.T) {
 	out, err = shell(command + " -json -run GlobalChannel ./...")
 	require.Error(t, err, out)
 	require.Regexp(t, `(?s)synctest channel from outside bubble.*}\nsimtest: .*a global variable`, out)
+}
+
+// Without its build tags, the printed command could select no test, and pass.
+func TestCommandOfPlainGoTestKeepsTheBuildTags(t *testing.T) {
+	out, err := userModule(t)("go test -tags a,b -run Leftover ./...")
+	require.Error(t, err, out)
+	require.Contains(t, out, "go test '-tags=a,b' -run ")
 }
 
 // The command gets an empty cache, in which the test finds the overlay.

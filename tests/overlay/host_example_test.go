@@ -77,7 +77,7 @@ func TestShopsPlantedBugsAreFound(t *testing.T) {
 					continue
 				}
 				found++
-				replay := regexp.MustCompile(`-run ('.*') (-sim.replay=\S+)`).FindStringSubmatch(out)
+				replay := regexp.MustCompile(`-run ('.*') ('-sim.replay=.*')`).FindStringSubmatch(out)
 				require.NotNil(t, replay, out)
 				require.NotContains(t, out, "does not repeat")
 				if shrinks > 0 {

@@ -63,7 +63,7 @@ func TestFailureOfTNamesTheSeed(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			out := outputOfFailure(t, func() { fail(t) })
-			require.Regexp(t, `-sim.seed=0x2"?\n`, out)
+			require.Regexp(t, `-sim.seed=0x2["']\n`, out)
 			require.Equal(t, 1, strings.Count(out, "the simulation failed"), out)
 			require.NotRegexp(t, "passed|panic", out)
 		})

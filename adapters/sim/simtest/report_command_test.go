@@ -17,7 +17,8 @@ import (
 
 func TestArgumentsAreQuotedForEachSystem(t *testing.T) {
 	for _, c := range []struct{ system, test, flag, want string }{
-		{"linux", "T/fast", "-sim.seed=0x1", `-run '^T$/^fast$' -sim.seed=0x1`},
+		{"linux", "T/fast", "-sim.seed=0x1", `-run '^T$/^fast$' '-sim.seed=0x1'`},
+		{"linux", "T/‘a’", "-sim.seed=0x1", `-run '^T$/^\x{2018}a\x{2019}$' '-sim.seed=0x1'`},
 		{"darwin", "T/a+b's", "-sim.replay=a(1).log", `-run '^T$/^a\+b\x{27}s$' '-sim.replay=a(1).log'`},
 		{"windows", "T/fast", "-sim.seed=0x1", `-run "^T$/^fast$" "-sim.seed=0x1"`},
 		{"windows", "T/$a`“%", "-sim.seed=0x1", `-run "^T$/^\x{24}a\x{60}\x{201c}\x{25}$" "-sim.seed=0x1"`},

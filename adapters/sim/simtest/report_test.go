@@ -123,3 +123,8 @@ func TestSlowGoroutineIsNoDeadlock(t *testing.T) {
 		require.Equal(t, deadlock, waiter == "f()" && idle, state)
 	}
 }
+
+func TestReportSaysWhatTheTranscriptKeeps(t *testing.T) {
+	require.Contains(t, describeShrinking(0, 114), "needs none of the simulator's decisions")
+	require.Contains(t, describeShrinking(2, 114), "keeps 2 of the simulator's 114 decisions")
+}
