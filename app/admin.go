@@ -100,7 +100,7 @@ func (a *Admin) SetKeyspaceState(ctx context.Context, name string, s KeyspaceSta
 		return misuse(op, "name", problem)
 	}
 	if s > ports.KeyspaceTombstone {
-		return misuse(op, "state", "not a keyspace state; pass one of the constants of its type")
+		return misuse(op, "state", "not a keyspace state; pass a KeyspaceState constant")
 	}
 	reply, err := a.callPD(ctx, op, ports.AdminRequest{Kind: ports.AdminKeyspace, Name: name})
 	if err != nil {

@@ -204,7 +204,7 @@ func (a *Admin) CancelFlashback(
 		return f.cancelWithoutBarrier(ctx, r)
 	case slices.ContainsFunc(names, f.inOtherKeyspace):
 		return misuse(op, "start",
-			"the flashback is in another keyspace, which the name of its barrier shows; use that keyspace")
+			"the flashback is in another keyspace; use the keyspace in the name of its GC barrier")
 	}
 	// A process that still works on the job will find its barrier missing, and stop.
 	if err := f.replaceBarriers(ctx, names, ports.Forever); err != nil {
@@ -235,7 +235,7 @@ func (a *Admin) EndFlashback(ctx context.Context, job FlashbackJob, opts ...Rang
 		return err
 	}
 	if job.Phase != FlashbackFinishing || len(job.Rest) > 0 || job.CommitTS <= job.StartTS || job.Range.Empty() {
-		return misuse(op, "job", "it has not finished; see ResumeFlashback")
+		return misuse(op, "job", "the flashback has not finished; see ResumeFlashback")
 	}
 	return f.reopen(ctx, job.Range)
 }
@@ -449,7 +449,8 @@ func (f *flashback) verify(ctx context.Context) error {
 		if err := f.replaceBarriers(ctx, []string{f.barrier}, flashbackStartTTL); err != nil {
 			return err
 		}
-		return newError(f.op, ErrRejected, "", "a region was opened before it was restored: start again within an hour")
+		return newError(f.op, ErrRejected, "", "a region left the flashback before its keys were restored, "+
+			"so the range is only partly restored; start again within an hour, while GC keeps the old versions")
 	}
 	return f.save(f.job)
 }

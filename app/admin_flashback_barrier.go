@@ -99,7 +99,8 @@ func (f *flashback) takeOver(ctx context.Context) (done bool, err error) {
 		return false, newError(f.op, ErrRejected, "", "another process has finished the flashback; "+
 			"if its barrier was deleted or has expired, see CancelFlashback")
 	case isCancelled(names):
-		return false, newError(f.op, ErrRejected, "", "the flashback is cancelled; CancelFlashback completes that")
+		return false, newError(f.op, ErrRejected, "", "the flashback is cancelled and cannot be resumed; "+
+			"use CancelFlashback to reopen its range")
 	case f.job.Phase == FlashbackBegun:
 		return false, f.replaceBarriers(ctx, names, flashbackStartTTL)
 	}
@@ -157,7 +158,7 @@ func (f *flashback) finish(ctx context.Context) error {
 // notOwnerError returns the error for a call that no longer owns the job.
 func (f *flashback) notOwnerError() error {
 	return newError(f.op, ErrRejected, "",
-		"another process has finished the flashback, or goes on with it; leave the job to that process")
+		"another process has finished the flashback, or has resumed it; leave the job to that process")
 }
 
 // checkOwner returns an error if this call no longer owns the job.

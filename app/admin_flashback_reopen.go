@@ -224,7 +224,7 @@ func (f *flashback) checkCovered(ctx context.Context, r KeyRange) error {
 			return err
 		case found:
 			return misuse(f.op, "range",
-				"the flashback has closed keys outside it; pass its whole range, or the range of all keys")
+				"the flashback also blocks keys outside this range; pass the flashback's whole range, or the range of all keys")
 		}
 	}
 	return nil
@@ -236,7 +236,8 @@ func (f *flashback) cancelWithoutBarrier(ctx context.Context, r KeyRange) error 
 	case err != nil:
 		return err
 	case !found:
-		return misuse(f.op, "start", "no such flashback has a barrier, or has closed a region; check its start timestamp")
+		return misuse(f.op, "start", "no such flashback was found in the GC barriers or the regions; "+
+			"check its start timestamp")
 	}
 	if err := f.reopen(ctx, r); err != nil {
 		return withUnknownOutcome(err)

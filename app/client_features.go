@@ -117,7 +117,7 @@ func checkTimestampService(ctx context.Context, p *Ports, s *clientSettings) err
 		return nil
 	case s.knobs.FromTiDB:
 		return misuse(op, "WithTiDBOrigin",
-			"the cluster has PD's timestamp service, and needs the stores' exact check; omit this option")
+			"the option relaxes the stores' check of timestamps, which is unsafe with PD's timestamp service; omit it")
 	case !s.hasKeyspace || p.Keyspace != nil:
 		return nil
 	}

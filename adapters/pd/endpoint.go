@@ -55,7 +55,8 @@ func addressesOf(endpoints []string, encrypted bool) ([]string, error) {
 		}
 		// A password may contain commas.
 		if at := strings.LastIndexByte(element, '@'); at >= 0 {
-			return nil, malformed(withoutUser(element), errors.New("no user is allowed in an endpoint"))
+			return nil, malformed(withoutUser(element), errors.New("no user is allowed in an endpoint; "+
+				"remove the part up to the @"))
 		}
 		hasEndpoint := false
 		for endpoint := range strings.SplitSeq(element, ",") {
@@ -86,7 +87,7 @@ func addressOf(endpoint string, encrypted bool) (string, error) {
 		address = endpoint
 	case strings.EqualFold(scheme, "http"):
 	case IsURL(endpoint):
-		return "", errors.New("a URL with the scheme tikv is no endpoint; pass it to ParseURL")
+		return "", errors.New("a tikv:// URL cannot be used as an endpoint; pass it to ParseURL")
 	case !strings.EqualFold(scheme, "https"):
 		return "", fmt.Errorf("scheme %q is neither http nor https", scheme)
 	case !encrypted:

@@ -109,7 +109,7 @@ func (u *URL) set(name, value string) error {
 	case "keyspaceName", "cluster":
 		return nil
 	default:
-		return fmt.Errorf("parameter %q is none of keyspace, ca, cert and key", redact.Text(name))
+		return fmt.Errorf("parameter %q is unknown; the parameters are keyspace, ca, cert and key", redact.Text(name))
 	}
 	if value == "" {
 		return fmt.Errorf("parameter %q is empty", name)

@@ -82,7 +82,7 @@ func (f *folder) changes(ctx context.Context, opts ChangesOptions, visit func(Ch
 	first, last := files[0].after, f.newest().through
 	report := ChangesReport{Since: max(opts.Since, first), Until: min(cmp.Or(opts.Until, last), last)}
 	if report.Since > report.Until {
-		return ChangesReport{}, fmt.Errorf("%w: its changes are from %s to %s", ErrGap, describe(first), describe(last))
+		return ChangesReport{}, fmt.Errorf("%w: it has changes only from %s to %s", ErrGap, describe(first), describe(last))
 	}
 	// The notes and the first lines report the mismatches whose markers are missing.
 	if err := f.requireNotes(report.Since + 1); err != nil {

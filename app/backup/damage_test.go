@@ -243,7 +243,7 @@ func TestDamagedIdentityIsAnError(t *testing.T) {
 		strings.Replace(intact, "own", "../x", 1):         `"job" is not`,
 		strings.Replace(intact, "own", "other", 1):        "belongs to another backup",
 		strings.Replace(intact, `"0"`, `"x"`, 1):          `"cluster" is not`,
-		strings.Replace(intact, `"to":""`, `"to":"b"`, 1): "its range is not",
+		strings.Replace(intact, `"to":""`, `"to":"b"`, 1): "its key range differs",
 	} {
 		files[identityName].Data = []byte(text)
 		_, _, err := export(files, ExportOptions{})

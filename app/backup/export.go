@@ -169,7 +169,8 @@ func (f *folder) complete(opts *ExportOptions) (err error) {
 	}
 	opts.At = intervals[len(intervals)-1].Through
 	if opts.At < f.newest().through {
-		return fmt.Errorf("%w: a file is missing after %s, so the newer ones cannot be used; specify a time", ErrGap,
+		return fmt.Errorf("%w: a file is missing after %s, so the newer ones cannot be used; put the file back, "+
+			"or specify a time up to that one", ErrGap,
 			describe(opts.At))
 	}
 	return nil

@@ -193,7 +193,7 @@ func (f *folder) readFirstLine(r *fileReader) error {
 	case h.Timestamp != r.entry.through:
 		return errRenamed
 	case h.Raw || !sameRange(h.Range, f.keys):
-		return errors.New("its range is not that of " + identityName)
+		return errors.New("its key range differs from the one in " + identityName)
 	default:
 		if marker := markerAt(h.Timestamp); o[mismatchMember] != nil && !slices.Contains(f.markers, marker) {
 			f.markers = append(f.markers, marker)

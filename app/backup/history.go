@@ -32,7 +32,8 @@ func (f *folder) dropHistories(op string, names []string) error {
 // divergence returns the error for two files of histories that disagree.
 func (f *folder) divergence(a, b entry) error {
 	end := func(e entry) string { return describe(lastOf(append([]entry{e}, f.successors(e)...)).through) }
-	return fmt.Errorf("%w: that of %s ends at %s, and that of %s at %s", ErrDiverged, a.name(), end(a), b.name(), end(b))
+	return fmt.Errorf("%w: the history with the file %s ends at %s, and the one with %s at %s", ErrDiverged,
+		a.name(), end(a), b.name(), end(b))
 }
 
 func lastOf(chain []entry) entry { return chain[len(chain)-1] }

@@ -68,7 +68,7 @@ func (f *folder) checkIdentity() error {
 	case stated.job != f.job:
 		return &FileError{Name: f.identityFile(), Err: fmt.Errorf("%w than %s", errForeign, witness)}
 	}
-	return &FileError{Name: f.identityFile(), Err: errors.New("its range is not that of " + witness)}
+	return &FileError{Name: f.identityFile(), Err: errors.New("its key range differs from the one in " + witness)}
 }
 
 // askBases returns the job and the range in a base that can be read, and the name of that base or "".
@@ -159,9 +159,9 @@ func (f *folder) checkNote(id identity) error {
 	case f.agreesWith(id):
 		return nil
 	case f.isDisputed:
-		return errors.New("it contradicts " + f.identityFile() + ", and only a base can show which of the two is wrong")
+		return errors.New("it contradicts " + f.identityFile() + ", and only a full snapshot can show which file is wrong")
 	case id.job != f.job:
 		return errForeign
 	}
-	return errors.New("its range is not that of the backup")
+	return errors.New("its key range differs from the backup's")
 }

@@ -200,7 +200,8 @@ func (r *runner) startAnew(ctx context.Context) error {
 func (r *runner) present(ctx context.Context) (ports.Timestamp, error) {
 	now, err := r.db.Timestamp(ctx)
 	if err == nil && now <= r.position+1 {
-		err = fmt.Errorf("PD's clock, at %s, is behind the newest data in the backup", describe(now))
+		err = fmt.Errorf("PD's clock, at %s, is behind the newest data in the backup, at %s; check the clocks of PD's "+
+			"hosts, or use a new folder if the cluster was rebuilt", describe(now), describe(r.position))
 	}
 	return now, err
 }
@@ -230,8 +231,12 @@ func (r *runner) takeStartingBase(ctx context.Context) error {
 		return err
 	}
 	defer discard(r.disk, baseAt(now).name())
-	if err := r.barrier.check(ctx); err != nil {
-		return fmt.Errorf("a full snapshot took longer than the maximum lag, or the cluster was replaced meanwhile: %w", err)
+	switch err := r.barrier.check(ctx); {
+	case errors.Is(err, errUnproven):
+		return fmt.Errorf("the full snapshot was discarded: %w; if it took longer than the maximum lag, raise that limit, "+
+			"and otherwise check whether the cluster was replaced", err)
+	case err != nil:
+		return fmt.Errorf("cannot check the GC barrier after the full snapshot: %w", err)
 	}
 	if err := r.commitBase(ctx, base); err != nil {
 		return err

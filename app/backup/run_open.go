@@ -70,11 +70,12 @@ func (r *runner) checkFolder() (*folder, error) {
 	f.findKeyspaceName()
 	switch {
 	case f.cluster != r.cluster:
-		return nil, fmt.Errorf("%w: its cluster has the ID %d, and this one %d", ErrOtherSource, f.cluster, r.cluster)
+		return nil, fmt.Errorf("%w: it backs up the cluster with the ID %d, but this cluster has the ID %d",
+			ErrOtherSource, f.cluster, r.cluster)
 	case f.keyspace != r.keyspace || f.keyspaceName != "" && f.keyspaceName != r.keyspaceName:
-		return nil, fmt.Errorf("%w: it has another keyspace", ErrOtherSource)
+		return nil, fmt.Errorf("%w: it backs up another keyspace", ErrOtherSource)
 	case !sameRange(f.keys, r.keys):
-		return nil, cmp.Or(f.checkIdentity(), fmt.Errorf("%w: it has another range", ErrOtherSource))
+		return nil, cmp.Or(f.checkIdentity(), fmt.Errorf("%w: it backs up another range", ErrOtherSource))
 	}
 	return f, nil
 }

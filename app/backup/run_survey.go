@@ -25,7 +25,7 @@ func (r *runner) checkOwnership() error {
 	case err != nil:
 		return err
 	case id.job != r.job || !sameRange(id.keys, r.keys):
-		return fmt.Errorf("%w: %s is that of another backup", ErrFolderLost, identityName)
+		return fmt.Errorf("%w: %s now belongs to another backup", ErrFolderLost, identityName)
 	}
 	return nil
 }

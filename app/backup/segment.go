@@ -97,7 +97,7 @@ func (r *segmentReader) next() (dumpfile.Pair, error) {
 	case ts < r.timestamp || ts > r.entry.through:
 		return p, fmt.Errorf("line %d: the timestamp is out of order", p.Line)
 	case len(p.Key) == 0 || !p.FitsDump() || !r.keys.Contains(p.Key):
-		return p, fmt.Errorf("line %d: the backup cannot have this key", p.Line)
+		return p, fmt.Errorf("line %d: the key is empty or outside the backup's range, or the pair is too large", p.Line)
 	}
 	r.timestamp = ts
 	return p, nil

@@ -137,7 +137,8 @@ func (f *folder) inspect(ctx context.Context, verify bool) (Status, error) {
 		s.Damaged = append(s.Damaged, &FileError{Name: e.name(), Err: fs.ErrNotExist})
 	}
 	for _, name := range f.misnamed {
-		s.Damaged = append(s.Damaged, &FileError{Name: name, Err: errors.New("no file of a backup has such a name")})
+		s.Damaged = append(s.Damaged, &FileError{Name: name,
+			Err: errors.New("its name is not a valid name for a backup's file")})
 	}
 	f.inspectMoments(&s)
 	if err := f.requireNotes(s.LastDump); err != nil {

@@ -76,11 +76,11 @@ func TestEndlessLineIsRejectedAtALimit(t *testing.T) {
 		{`{"key":"`, "the key has more than", repeated("k")},
 		{`{"x":1`, "more than 64 members", func(i int) string { return fmt.Sprintf(`,"%x":1`, i) }},
 		{`{"x":`, "nested more than 32", repeated("[")},
-		{`{"x":[`, "beside its key and its value", repeated("1,")},
-		{`{"`, "beside its key and its value", repeated("n")},
-		{`{"from":"`, "beside its key and its value", repeated("k")},
-		{`{`, "beside its key and its value", repeated(" ")},
-		{`x`, "beside its key and its value", repeated("x")},
+		{`{"x":[`, "in addition to its key and its value", repeated("1,")},
+		{`{"`, "in addition to its key and its value", repeated("n")},
+		{`{"from":"`, "in addition to its key and its value", repeated("k")},
+		{`{`, "in addition to its key and its value", repeated(" ")},
+		{`x`, "in addition to its key and its value", repeated("x")},
 	} {
 		rest := &endless{piece: c.piece}
 		var err error

@@ -107,7 +107,8 @@ func (l *loader) planReplacement(ctx context.Context) (*replacement, error) {
 	l.report.Plan, r.isEmpty = diff.plan, !diff.rangeHasKeys
 	l.countUnwritten(diff)
 	if h := l.report.Header; diff.lostTTLs > 0 && (h == nil || !h.TTLs) {
-		l.warn(fmt.Errorf("keys lose their TTLs, since the input gives them none (at least %d)", diff.lostTTLs))
+		l.warn(fmt.Errorf("keys will lose their TTLs and never expire (at least %d of them), "+
+			"because the input has no TTLs for them", diff.lostTTLs))
 	}
 	return r, nil
 }

@@ -69,7 +69,7 @@ func (l *loader) split(ctx context.Context, keys [][]byte, isEmpty bool) error {
 	regions, err := admin.SplitRegions(ctx, keys, scatter)
 	l.report.Splits = len(regions)
 	if err != nil && ctx.Err() == nil {
-		l.warn(fmt.Errorf("the load may be slower: %w", err))
+		l.warn(fmt.Errorf("the range could not be split and scattered, so the load may be slower: %w", err))
 	}
 	return rangeread.ContextError(ctx, "load")
 }

@@ -140,7 +140,7 @@ func (l *Log) add(line *Line, pairs []Pair) (idle, slow bool) {
 
 // write passes pending bytes to the writer until there are none left.
 func (l *Log) write() {
-	err := errors.New("the writer has ended its goroutine")
+	err := errors.New("the writer called runtime.Goexit")
 	defer func() {
 		if panicValue := recover(); panicValue != nil {
 			err = fmt.Errorf("panic in the writer: %v", panicValue)

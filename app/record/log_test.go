@@ -170,7 +170,7 @@ func TestWriterFailureEndsRecord(t *testing.T) {
 		"no space":                           func([]byte) (int, error) { return 0, errors.New("no space") },
 		"short write":                        func([]byte) (int, error) { return 1, nil },
 		"panic in the writer: broken":        func([]byte) (int, error) { panic("broken") },
-		"the writer has ended its goroutine": func([]byte) (int, error) { runtime.Goexit(); return 0, nil },
+		"the writer called runtime.Goexit": func([]byte) (int, error) { runtime.Goexit(); return 0, nil },
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var failures []error

@@ -84,7 +84,7 @@ func (t *Table[R]) write(ctx context.Context, tx *app.Txn, keys [][]byte, next s
 	}
 	var e *app.Error
 	if err := tx.Configure(app.CommitWithin(tableformat.MaxAge)); errors.As(err, &e) && e.Code == app.ErrMisuse {
-		return misuse("transaction", "a Pipelined one cannot write a table; use several ordinary transactions")
+		return misuse("transaction", "a Pipelined transaction cannot write a table; use several ordinary transactions")
 	} else if err != nil {
 		return err
 	}

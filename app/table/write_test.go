@@ -59,7 +59,7 @@ func TestBadWritesWriteNothing(t *testing.T) {
 		}
 		numbers := table.New(tuple.New("n"), func(float64) []byte { return tuple.New("n").Sub("x").Key() })
 		w.refuses(app.ErrMisuse, func(ctx context.Context, tx *app.Txn) error { return numbers.Put(ctx, tx, math.NaN()) })
-		require.ErrorContains(w, w.try(put(full, good), app.Pipelined()), "a Pipelined one cannot write a table")
+		require.ErrorContains(w, w.try(put(full, good), app.Pipelined()), "a Pipelined transaction cannot write a table")
 	})
 }
 

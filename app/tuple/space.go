@@ -94,7 +94,8 @@ func (s Space) decode(key []byte, targets []any) error {
 		rest = after
 	}
 	if len(rest) > 0 {
-		return fmt.Errorf("%w: it continues after element %d; parse it with the space that made it", ErrFormat, len(targets))
+		return fmt.Errorf("%w: it has more bytes after element %d; parse it with the space that made it", ErrFormat,
+			len(targets))
 	}
 	return nil
 }

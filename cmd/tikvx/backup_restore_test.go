@@ -33,7 +33,7 @@ func TestBackupChangesFindsTheCommitThatRestoreUndoes(t *testing.T) {
 		f.expectBackup(0, "listed", "changes", "--since", found[2], "--json"))
 	require.Contains(t, f.expectBackup(0, "listed", "changes", "--until", found[1]), "user/3")
 	require.Empty(t, f.expectBackup(0, "listed", "changes", "--prefix", "user/2"))
-	f.expectBackup(statusUsage, "its changes are from", "changes", "--until", "1d")
+	f.expectBackup(statusUsage, "it has changes only from", "changes", "--until", "1d")
 
 	deletion, err := strconv.ParseUint(found[4], 10, 64)
 	require.NoError(t, err)

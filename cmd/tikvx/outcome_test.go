@@ -87,7 +87,7 @@ func TestOutcomeCommand(t *testing.T) {
 	future.StartTS = tikvx.TimestampAt(id.StartTS.Time().Add(time.Hour))
 	ask(statusUsage, "", "the transaction has not begun", future)
 	future.StartTS = tikvx.MaxTimestamp
-	ask(statusUsage, "", "no transaction begins at it", future)
+	ask(statusUsage, "", "zero or too large", future)
 	id.Keyspace = "blog"
 	ask(statusFailed, "", "blog", id)
 }

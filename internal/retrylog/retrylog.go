@@ -15,7 +15,7 @@ import (
 // a failure at least once a minute, at even intervals, also warns at least once a minute.
 const Interval = 30 * time.Second
 
-var errPending = errors.New("the attempt has not returned")
+var errPending = errors.New("the current attempt is still waiting for a response")
 
 // Loop is the log of one retry loop. It is safe for concurrent use. The arguments args of its methods are further
 // attributes, as for [slog.Logger.Log].

@@ -31,7 +31,7 @@ func (c *Config) checkSearchable() error {
 	case len(c.Clients) == 0:
 		return errors.New("it has no clients")
 	case c.Budget[Transfer] > 0 && c.Peers > storeCount:
-		return fmt.Errorf("a transfer needs %d peers, and Peers is %d", storeCount, c.Peers)
+		return fmt.Errorf("a leader transfer needs %d peers, but Peers is %d", storeCount, c.Peers)
 	}
 	if err := c.checkOps((*Program).checkOrder); err != nil {
 		return err

@@ -109,7 +109,7 @@ func (w *pairWrite) run(ctx context.Context, tx *app.Txn) error {
 }
 
 // errOwnWrites reports that a transaction does not see its own writes.
-var errOwnWrites = errors.New("a transaction does not see its own writes")
+var errOwnWrites = errors.New("a transaction's scan did not return its own writes")
 
 // ownReads checks that the transaction reads its own writes of the pair before the commit.
 func (w *pairWrite) ownReads(ctx context.Context, tx *app.Txn) error {

@@ -166,7 +166,7 @@ func (o Object) change() (p Pair, _ ports.Timestamp, err error) {
 func (r *ChangeReader) checkEnd(o Object, sum []byte) error {
 	switch {
 	case string(o["count"]) != strconv.Itoa(r.count):
-		return fmt.Errorf("its last line does not count its %d changes", r.count)
+		return fmt.Errorf("it has %d changes, but its last line states another count", r.count)
 	case string(o["checksum"]) != fmt.Sprintf(`"sha256:%x"`, sum):
 		return errors.New("the checksum does not match")
 	}

@@ -43,7 +43,7 @@ var (
 	// errNoObject is returned for malformed JSON. It does not wrap the error of encoding/json, which would quote the
 	// input.
 	errNoObject  = errors.New("not a JSON object")
-	errOtherText = fmt.Errorf("the line has more than %d bytes beside its key and its value", maxOtherBytes)
+	errOtherText = fmt.Errorf("the line has more than %d bytes in addition to its key and its value", maxOtherBytes)
 	// errLongString is replaced by an error that names the string's limit.
 	errLongString = errors.New("the string is too long")
 )
@@ -192,7 +192,7 @@ func (r *objectReader) readBytes(name string) ([]byte, error) {
 	case errors.Is(err, errLongString) && isKeyLimit:
 		return nil, fmt.Errorf("%w: the key has more than %d bytes", app.ErrTooLarge, MaxKeySize)
 	case errors.Is(err, errLongString):
-		return nil, fmt.Errorf("%w: the line is longer than a key with its value may be, limit %d",
+		return nil, fmt.Errorf("%w: the line is longer than the maximum size of a key and its value, limit %d",
 			app.ErrTooLarge, r.maxPair)
 	case err != nil && !errors.Is(err, errNoObject):
 		return nil, fmt.Errorf("%q is %w", name, err)

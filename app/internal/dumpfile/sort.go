@@ -177,7 +177,7 @@ func (r *fileRun) read(buffer *[]byte, n int) error {
 // recordError returns the error of a read within a record, where the file must not end.
 func recordError(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		err = errors.New("a record is cut off")
+		err = errors.New("a temporary file for sorting is truncated")
 	}
 	return temporaryFileError(err)
 }

@@ -27,7 +27,7 @@ const (
 	minFree = keptFree / 2
 )
 
-var errLowSpace = errors.New("little free space")
+var errLowSpace = errors.New("the folder for temporary files has too little free space")
 
 // readAhead holds the pages that readers have read, and that the consumer has not taken yet.
 //

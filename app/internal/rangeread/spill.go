@@ -64,7 +64,7 @@ func (f *spillFile) read(block spillBlock) ([]dumpfile.Pair, error) {
 		return nil, errors.New(err.Error()) // io.EOF must not pass for the end of the range
 	}
 	if crc32.ChecksumIEEE(data) != block.crc {
-		return nil, errors.New("a page is damaged")
+		return nil, errors.New("a temporary file is damaged: its checksum does not match")
 	}
 	pairs := make([]dumpfile.Pair, block.pairs)
 	for i := range pairs {

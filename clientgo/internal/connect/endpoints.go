@@ -7,7 +7,8 @@ import (
 )
 
 // errURLList rejects an endpoint that is a whole cluster's URL, which client-go cannot connect to either.
-var errURLList = errors.New("a tikv:// URL with several members is no endpoint; pass it to config.ParsePath")
+var errURLList = errors.New("a tikv:// URL with several members cannot be used as an endpoint; " +
+	"pass it to config.ParsePath")
 
 // endpointsOf converts the PD endpoints that client-go accepts to those that tikvx does. client-go parses each as a URL
 // and dials its host, whatever the other parts are. An endpoint that is no URL is left for tikvx to reject.

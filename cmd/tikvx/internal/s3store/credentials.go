@@ -53,7 +53,7 @@ func (c *credentials) reload(ctx context.Context) {
 	}
 }
 
-var errEmptyGrant = errors.New("the answer has no credentials")
+var errEmptyGrant = errors.New("the response has no credentials")
 
 // rejectEmptyGrants fails a call of STS or SSO that has only the status of a success. The SDK would panic on its nil
 // credentials, in a goroutine of its own.

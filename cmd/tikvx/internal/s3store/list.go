@@ -31,7 +31,8 @@ func (s *Store) List(ctx context.Context, prefix string) (list []backup.Object, 
 			return list, nil
 		}
 		if next := aws.ToString(page.NextContinuationToken); next == "" || next == aws.ToString(input.ContinuationToken) {
-			return nil, errors.New("list: the service has cut the listing off")
+			return nil, errors.New("list: the service returned a partial list without a new continuation token; " +
+				"check that it supports ListObjectsV2")
 		}
 		input.ContinuationToken = page.NextContinuationToken
 	}

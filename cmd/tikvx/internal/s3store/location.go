@@ -28,12 +28,14 @@ func IsURL(text string) bool { return strings.HasPrefix(strings.ToLower(text), s
 // Parse parses a URL. Its errors do not quote the text, which may have a secret by mistake.
 func Parse(text string) (l Location, _ error) {
 	if !IsURL(text) {
-		return l, errors.New("the URL must have the form s3://BUCKET/PREFIX; AWS_ENDPOINT_URL_S3 names another service")
+		return l, errors.New("the URL must have the form s3://BUCKET/PREFIX; for a service other than AWS, " +
+			"set AWS_ENDPOINT_URL_S3")
 	}
 	path, query, hasQuery := strings.Cut(text[len(scheme):], "?")
 	l.bucket, l.prefix, _ = strings.Cut(path, "/")
 	if !bucketPattern.MatchString(l.bucket) {
-		return Location{}, errors.New("the URL has no valid bucket name; credentials and the endpoint go into " +
+		return Location{}, errors.New("the URL has no valid bucket name, as in s3://BUCKET/PREFIX; " +
+			"credentials and the endpoint go into " +
 			"AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_ENDPOINT_URL_S3")
 	}
 	if l.prefix != "" {

@@ -130,7 +130,7 @@ func configureDialer(d *net.Dialer) {
 
 // errNotS3 rejects a response that has only the status of a success. The SDK takes any web page for an empty listing,
 // for an object, or for the receipt of an upload.
-var errNotS3 = errors.New("the answer is not that of an S3 service; check AWS_ENDPOINT_URL_S3")
+var errNotS3 = errors.New("the response does not come from an S3 service; check AWS_ENDPOINT_URL_S3")
 
 // Delete implements [backup.Store].
 func (s *Store) Delete(ctx context.Context, name string) error {
