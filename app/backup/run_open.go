@@ -138,7 +138,7 @@ func (r *runner) resume(ctx context.Context, f *folder) error {
 	if newest.through != 0 {
 		err := f.check(ctx, newest, newest.kind == segmentKind)
 		if errors.Is(err, ErrDamaged) && f.readErr == nil {
-			return cmp.Or(f.checkIdentity(), fmt.Errorf("%w; restore it from a copy, or remove it", err))
+			return cmp.Or(f.checkIdentity(), fmt.Errorf("%w; restore that file from a copy, or remove the file", err))
 		} else if err != nil {
 			return err
 		}

@@ -29,7 +29,8 @@ func NewTestTiKVStore(
 	client, pdClient TestCluster, clientHijack, pdClientHijack *struct{}, localLatches uint,
 ) (*KVStore, error) {
 	if client == nil || clientHijack != nil || pdClientHijack != nil || localLatches != 0 {
-		return nil, errors.New("NewTestTiKVStore takes a client from testutils.NewMockTiKV, and no hijacks or latches")
+		return nil, errors.New("NewTestTiKVStore takes a client from testutils.NewMockTiKV, and no hijacks or latches: " +
+			"pass nil for both hijack functions, and 0 for the latches")
 	}
 	db, err := client.Open()
 	if err != nil {
