@@ -78,7 +78,7 @@ var guarantees = []guarantee{
 		"TestSerializablePreventsWriteSkew", "TestAnomaliesOfEachIsolationLevel", "TestFailedValidationNamesTheRead",
 	}},
 	{"Every result counts", []string{"TestSerializableValidatesWhatTheApplicationHasSeen"}},
-	{"The price is one round of reads", []string{
+	{"Validation takes one round of reads", []string{
 		"TestValidationIsOneRoundOfParallelReads", "TestReadsThatNeedNoValidationCostNoRequest",
 	}},
 	{"Readers need no validation", []string{
