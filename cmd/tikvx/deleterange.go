@@ -53,7 +53,7 @@ func deleteRangeCommand(t *target) *cobra.Command {
 			return t.run(cmd, job{
 				raw: d.raw, needsPD: true, write: true, longRunning: true,
 				do:        func(ctx context.Context, db *tikvx.Client) error { return d.run(ctx, db, t, r) },
-				beforeTxn: func(ctx context.Context, db *tikvx.Client) error { return t.requireKeyspace(ctx, db, r) },
+				beforeTxn: func(ctx context.Context, db *tikvx.Client) error { return t.requireKeyspace(ctx, db, r, d.raw) },
 				inTxn: func(ctx context.Context, tx *tikvx.Txn) error {
 					if err := tx.DeleteRange(ctx, r); err != nil || !d.asJSON {
 						return err
@@ -78,7 +78,7 @@ func deleteRangeCommand(t *target) *cobra.Command {
 }
 
 func (d *deleteRangeFlags) run(ctx context.Context, db *tikvx.Client, t *target, r tikvx.KeyRange) error {
-	if err := t.requireKeyspace(ctx, db, r); err != nil {
+	if err := t.requireKeyspace(ctx, db, r, d.raw); err != nil {
 		return err
 	}
 	if !d.yes {

@@ -18,7 +18,7 @@ func (r *rangeFlags) scope(ctx context.Context, db *tikvx.Client, t *target) (st
 	case r.crossesKeyspaces:
 		return r.scopeAcrossKeyspaces(ctx, db, t)
 	}
-	if uses, err := t.usesKeyspaces(ctx, db, nil); err != nil || !uses {
+	if uses, err := t.seemsToUseKeyspaces(ctx, db); err != nil || !uses {
 		return " in " + t.describe(), err
 	}
 	return " outside the keyspaces of " + t.describe() + ", where TiDB keeps its data (--keyspace selects a keyspace)", nil
@@ -65,12 +65,16 @@ func (t *target) allKeys(raw bool) string {
 
 // requireKeyspace rejects a deletion of r that names no keyspace, if the cluster uses keyspaces. The stores would apply
 // it to TiDB's keys if the range begins with m or t (TiKV: src/storage/mod.rs: check_api_version).
-func (t *target) requireKeyspace(ctx context.Context, db *tikvx.Client, r tikvx.KeyRange) error {
+func (t *target) requireKeyspace(ctx context.Context, db *tikvx.Client, r tikvx.KeyRange, raw bool) error {
 	if t.keyspace != "" || t.simulated || t.hasNoKeyspaces {
 		return nil
 	}
-	if uses, err := t.usesKeyspaces(ctx, db, r.Start); err != nil || !uses {
+	switch uses, err := t.usesKeyspaces(ctx, db, probeKey(r.Start, raw)); {
+	case err != nil:
+		t.note("nothing was deleted: the read that checks for keyspaces has failed")
 		return err
+	case !uses:
+		return nil
 	}
 	text := "nothing was deleted: the cluster has keyspaces; name a keyspace with --keyspace"
 	if t.shell != nil {

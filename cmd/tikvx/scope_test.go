@@ -113,6 +113,28 @@ func TestDeleteRangeWithoutListOfKeyspaces(t *testing.T) {
 	}
 }
 
+// PD's list would permit the deletion with version 2, and demand a useless --keyspace with version 1.
+func TestDeleteRangeStopsIfProbeFails(t *testing.T) {
+	t.Parallel()
+	for _, api := range []sim.API{sim.APIV1, sim.APIV2} {
+		world, err := sim.New(sim.Config{API: api})
+		require.NoError(t, err)
+		world.Intercept(ports.VerbRawGet, (*sim.Exchange).AnswerMalformed)
+		c, err := serve.Start(world, serve.Config{})
+		require.NoError(t, err)
+		t.Cleanup(c.Close)
+		u := cli{t: t, pd: c.PD()}
+		if api == sim.APIV1 {
+			u.createShop()
+		}
+		u.expect("", "put", "tmp/1", "kept")
+		status, _, stderr := call(t, "delete-range", "--prefix", "tmp/", "--yes", "--pd", u.pd)
+		require.NotEqual(t, statusOK, status, stderr)
+		require.Contains(t, stderr, "the read that checks for keyspaces has failed")
+		u.expect("kept", "get", "tmp/1")
+	}
+}
+
 func TestPromptsNameWhatTheCommandReaches(t *testing.T) {
 	u := cli{t: t, pd: cluster(t, sim.Config{API: sim.APIV2})}
 	u.createShop()
