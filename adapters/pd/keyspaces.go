@@ -73,6 +73,19 @@ func (a *adminCall) createKeyspace(ctx context.Context, reply *ports.AdminReply)
 	return parseCreatedKeyspace(r.StatusCode, respBody, &reply.Keyspace)
 }
 
+// httpErrorText returns the error in an HTTP response, which PD sends as a JSON string. The result begins like PD's
+// error codes, by which [rejectionReason] recognizes a rejection.
+func httpErrorText(body []byte) string {
+	var text string
+	if json.Unmarshal(body, &text) != nil {
+		text = string(body)
+	}
+	if strings.HasPrefix(text, "[PD:") {
+		return text
+	}
+	return "[PD:http]" + text
+}
+
 // parseCreatedKeyspace parses PD's HTTP response to a keyspace creation into k.
 func parseCreatedKeyspace(code int, body []byte, k *ports.Keyspace) error {
 	switch code {
@@ -80,7 +93,7 @@ func parseCreatedKeyspace(code int, body []byte, k *ports.Keyspace) error {
 	case http.StatusNotFound, http.StatusMethodNotAllowed:
 		return status.Error(codes.Unimplemented, "PD does not support creating keyspaces")
 	default:
-		return status.Error(codes.Unknown, "[PD:"+string(body))
+		return status.Error(codes.Unknown, httpErrorText(body))
 	}
 	var meta struct {
 		ID     uint32
