@@ -25,10 +25,15 @@ func (r *rangeFlags) scope(ctx context.Context, db *tikvx.Client, t *target) (st
 }
 
 func (r *rangeFlags) scopeAcrossKeyspaces(ctx context.Context, db *tikvx.Client, t *target) (string, error) {
-	if listed, err := listsKeyspaces(ctx, db); err != nil || !listed {
-		return " in " + t.describe(), err
-	}
-	if !r.allKeyspaces {
+	switch listed, err := listsKeyspaces(ctx, db); {
+	case err != nil:
+		return "", err
+	case !listed:
+		// The default keyspace may be the only one. That changes only the prompt, so a failed probe is ignored.
+		if uses, _ := t.seemsToUseKeyspaces(ctx, db); !uses {
+			return " in " + t.describe(), nil
+		}
+	case !r.allKeyspaces:
 		return "", usageError("the cluster has several keyspaces: select one with --keyspace, " +
 			"or all of them with --all-keyspaces")
 	}

@@ -155,6 +155,16 @@ func TestPromptsNameWhatTheCommandReaches(t *testing.T) {
 	}
 }
 
+func TestPromptNamesTiDBWithOnlyTheDefaultKeyspace(t *testing.T) {
+	t.Parallel()
+	for api, want := range map[sim.API]bool{sim.APIV1: false, sim.APIV2: true} {
+		line := "destroy-range --unused-since 0s --prefix tmp/ --pd " + cluster(t, sim.Config{API: api})
+		_, _, stderr := callWith(t, "no\n", strings.Fields(line)...)
+		require.Contains(t, stderr, "destroy all keys")
+		require.Equal(t, want, strings.Contains(stderr, "TiDB"), stderr)
+	}
+}
+
 // An empty flag value, as from an unset shell variable, must not be treated as the flag's default.
 func TestEmptyFlagsAreRejected(t *testing.T) {
 	u := cli{t: t, pd: cluster(t, sim.Config{})}
