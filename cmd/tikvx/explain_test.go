@@ -61,3 +61,9 @@ func TestStoreThatForcesDeflateIsNotTakenForDown(t *testing.T) {
 		require.NotContains(t, explain(err, "tikvx "+op, false), "stores up")
 	}
 }
+
+func TestRateLimitOfPDIsNotTakenForAnOutage(t *testing.T) {
+	err := &tikvx.Error{Code: tikvx.ErrUnavailable, Op: "open", Outcome: tikvx.NotApplied}
+	err.Detail = "PD: [PD:server:ErrRateLimitExceeded]rate limit exceeded"
+	require.Contains(t, explain(err, "tikvx get", false), "(PD limits the rate of requests")
+}
