@@ -77,8 +77,8 @@ func TestBackupNamesTheMetadataThatBlocksExports(t *testing.T) {
 	base := f.files("base-*" + storedBase + "*")[0]
 	putObject(t, backend, "a/"+filepath.Base(base), contentOf(t, base))
 	for command, status := range map[string]int{"status": statusBadBackup, "export": statusFailed} {
-		f.expectBackup(status, "backup.json is damaged: its range .*write it again", command)
-		copied.expectBackup(status, storedBase+".json is damaged: its range .*remove it", command)
+		f.expectBackup(status, "backup.json is damaged: its key range .*write it again", command)
+		copied.expectBackup(status, storedBase+".json is damaged: its key range .*remove it", command)
 	}
 
 	// Removing the only note must lead to the next step.

@@ -214,7 +214,7 @@ func TestLoadErrorsNameFlags(t *testing.T) {
 	t.Parallel()
 	for flag, want := range map[string]string{
 		"--for-cas":     "--for-cas without --raw: the input has transactional keys",
-		"--separator=x": "--separator: not a tab",
+		"--separator=x": "--separator: must be a tab",
 		"--columns=0,1": "--columns: a column is neither",
 	} {
 		status, _, stderr := callWith(t, "key,value\na,1", "load", "--verify", flag)

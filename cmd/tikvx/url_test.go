@@ -24,7 +24,7 @@ func TestURLNamesTheCluster(t *testing.T) {
 	require.Contains(t, stderr, "--keyspace contradicts the URL of --pd")
 	status, _, stderr = call(t, "get", "k", "--pd", url+"&tls=on")
 	require.NotZero(t, status)
-	require.Contains(t, stderr, `--pd: parameter "tls" is none of`)
+	require.Contains(t, stderr, `--pd: parameter "tls" is unknown`)
 	_, _, stderr = call(t, "get", "k", "--pd", url+"&ca=missing.pem")
 	require.Contains(t, stderr, "missing.pem")
 

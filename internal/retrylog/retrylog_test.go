@@ -42,6 +42,6 @@ func TestPendingWarnsUntilItIsStopped(t *testing.T) {
 			stop()
 			time.Sleep(time.Hour)
 		}
-		require.Equal(t, 3, strings.Count(log.String(), "waiting"))
+		require.Equal(t, 3, strings.Count(log.String(), "msg=waiting"))
 	})
 }
