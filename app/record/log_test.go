@@ -167,9 +167,9 @@ func TestSlowWriterBlocksNoCall(t *testing.T) {
 // If the writer fails, panics or calls runtime.Goexit, the record ends and the client is not affected.
 func TestWriterFailureEndsRecord(t *testing.T) {
 	for want, write := range map[string]writerFunc{
-		"no space":                           func([]byte) (int, error) { return 0, errors.New("no space") },
-		"short write":                        func([]byte) (int, error) { return 1, nil },
-		"panic in the writer: broken":        func([]byte) (int, error) { panic("broken") },
+		"no space":                         func([]byte) (int, error) { return 0, errors.New("no space") },
+		"short write":                      func([]byte) (int, error) { return 1, nil },
+		"panic in the writer: broken":      func([]byte) (int, error) { panic("broken") },
 		"the writer called runtime.Goexit": func([]byte) (int, error) { runtime.Goexit(); return 0, nil },
 	} {
 		synctest.Test(t, func(t *testing.T) {
