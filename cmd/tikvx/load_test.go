@@ -215,7 +215,7 @@ func TestLoadErrorsNameFlags(t *testing.T) {
 	for flag, want := range map[string]string{
 		"--for-cas":     "--for-cas without --raw: the input has transactional keys",
 		"--separator=x": "--separator: must be a tab",
-		"--columns=0,1": "--columns: a column is neither",
+		"--columns=0,1": "--columns: each column must be",
 	} {
 		status, _, stderr := callWith(t, "key,value\na,1", "load", "--verify", flag)
 		require.Equal(t, statusUsage, status)
