@@ -223,6 +223,9 @@ func (w *commitCluster) pushMinCommitTS() {
 
 // perform is the response to an effect without a random fault.
 func (w *commitCluster) perform(e *sm.Effect) ports.Event {
+	if q, ok := e.Request.(*ports.PrewriteRequest); ok {
+		require.Greater(w.T, q.MinCommitTS, max(q.StartTS, q.ForUpdateTS), "the lock admits a commit at a read timestamp")
+	}
 	ev := w.Perform(e)
 	if w.dropCommitReplies && canDecide(e) {
 		w.mayBeUnknown, ev = true, coretest.Disconnected(ports.EventLost)
