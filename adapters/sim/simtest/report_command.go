@@ -9,6 +9,18 @@ import (
 	"unicode/utf8"
 )
 
+// repeatCommand returns the command that repeats a failed run of a seed or of a transcript.
+func (s *session) repeatCommand(r *Result) string {
+	flag := fmt.Sprintf("-sim.seed=%#x", r.Transcript.Seed)
+	if n := len(s.replayed); r.replayed && n > 0 { // the transcript's seed may give another run
+		flag = "-sim.replay=" + s.replayed[n-1]
+	}
+	if s.check {
+		return s.command(flag) + " " + quoteArgument(runtime.GOOS, "-sim.check")
+	}
+	return s.command(flag)
+}
+
 // command returns the command that runs the session's test with a flag.
 func (s *session) command(flag string) string {
 	command := "go test"

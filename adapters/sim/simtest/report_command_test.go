@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -60,5 +61,25 @@ func TestPrintedCommandsRepeatTheFailure(t *testing.T) {
 	for _, command := range commands {
 		out := runInShell(t, dir, command[1])
 		require.Equal(t, 1, strings.Count(out, "the simulation failed"), "%s prints: %s", command[1], out)
+	}
+}
+
+func TestCommandOfADivergenceRunsTheSeedTwice(t *testing.T) {
+	out, runs := &fakeReporter{}, 0
+	newTestSession(t, out, messages, settings{seeds: 1, check: true}, "", func(*World, *app.Client) {
+		runs++
+		time.Sleep(time.Duration(runs) * time.Second)
+	}).run()
+	require.Regexp(t, `(?m)^run it again: .*-sim\.seed=0x0. .-sim\.check.$`, out.String())
+}
+
+func TestCommandOfAStoredTranscriptReplaysIt(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "stored.log")
+	for _, want := range []string{"-sim.seed=", "-sim.replay=" + filepath.ToSlash(file)} {
+		out := &fakeReporter{}
+		newTestSession(t, out, sim.Config{}, settings{seeds: 1}, file, func(w *World, _ *app.Client) {
+			w.Errorf("a bug")
+		}).run()
+		require.Regexp(t, `run it again: .*`+regexp.QuoteMeta(want), out.String())
 	}
 }
