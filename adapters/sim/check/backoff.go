@@ -33,6 +33,19 @@ func (m *Stores) mayAwaitPD(t *sim.Attempt) bool {
 		r != nil && slices.ContainsFunc(r.Peers, func(p ports.Peer) bool { return t.Client.AwaitsAddress(p.Store) })
 }
 
+// storeEvent is a response that concerns a store, and the time of its arrival.
+type storeEvent struct {
+	store ports.StoreID
+	at    ports.Instant
+}
+
+// awaitsBusyLeader reports whether the client has learnt, after a store demanded a backoff from a call, that this store
+// leads the region. The call then has no reason to try another peer.
+func (a *clientState) awaitsBusyLeader(e *callState, region ports.RegionID) bool {
+	hint, ok := a.hints[region]
+	return ok && hint.store == e.lastBusy.store && hint.at >= e.lastBusy.at
+}
+
 // Queued records how the client's limit on requests in flight to a store has delayed attempt t. Since its previous
 // attempt, the call has waited under that limit for d in total, and has given up waiting for the stores in skipped.
 // Call Queued before [Stores.Submitted].
@@ -52,11 +65,11 @@ func (m *Stores) Queued(t *sim.Attempt, d time.Duration, skipped []ports.StoreID
 const maxIdleBackoff = 20 * time.Millisecond
 
 // checkIdleBackoff reports a call that backed off after a stall without having tried a voter on a healthy store. Time
-// spent on a PD query or at the store limit does not count as backoff.
+// spent on a PD query, at the store limit, or waiting for a busy leader does not count as backoff.
 func (m *Stores) checkIdleBackoff(a *clientState, e *callState, t *sim.Attempt) {
 	s := e.stall
 	if s.at == 0 || t.Sent.Sub(s.at)-s.queued <= maxIdleBackoff || s.version != t.Header.Region ||
-		a.queriedAt >= s.at || t.Client.Locating() || a.limited {
+		a.queriedAt >= s.at || t.Client.Locating() || a.limited || a.awaitsBusyLeader(e, t.Header.Region.ID) {
 		return
 	}
 	r := m.region(t.Header.Region.ID)

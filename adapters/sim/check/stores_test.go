@@ -433,6 +433,43 @@ func TestNeedlessBackoffIsReported(t *testing.T) {
 	}
 }
 
+// A call may wait for a busy store if another call has since learnt that this store leads the region.
+func TestBackoffMayAwaitABusyLeader(t *testing.T) {
+	for _, tt := range []struct {
+		name        string
+		leader      ports.StoreID
+		hintIsOlder bool
+		reports     int
+	}{
+		{"the busy store", 1, false, 0},
+		{"an older hint", 1, true, 1},
+		{"another store", 2, false, 1},
+	} {
+		c := newClientScript(t)
+		c.warmUp(2)
+		hint := func() {
+			c.send(3, 3)
+			fault := &ports.RegionFault{Kind: ports.FaultNotLeader, Leader: c.region.Peers[tt.leader-1]}
+			reply := &ports.GetReply{}
+			reply.Fault = fault
+			c.Answered(c.sent[3], reply)
+		}
+		if tt.hintIsOlder {
+			hint()
+		}
+		c.send(2, 1)
+		c.answer(2, ports.FaultServerIsBusy)
+		c.send(2, 3)
+		c.answer(2, ports.FaultNotLeader)
+		if !tt.hintIsOlder {
+			hint()
+		}
+		c.wait(500 * time.Millisecond)
+		c.send(2, 1)
+		require.Len(t, c.Wrong(), tt.reports, tt.name)
+	}
+}
+
 // A response that arrives during a probe may belong to a finished call. The store is healthy once the probe ends.
 func TestBackoffMayAvoidAStoreUntilItsProbeEnds(t *testing.T) {
 	for ended, reports := range map[bool]int{false: 0, true: 1} {
