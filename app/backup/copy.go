@@ -320,7 +320,7 @@ func (c *copier) uploadInOrder(ctx context.Context, local catalog) (overtaken []
 	return overtaken, nil
 }
 
-var errUnlinked = errscope.New("a file is damaged or missing, so uploads resume with the next full snapshot")
+var errUnlinked = errscope.New("uploads wait for the next full snapshot, since a file is damaged or missing")
 
 func (c *copier) startBase(ctx context.Context, base entry) {
 	c.start(func() func() {

@@ -96,8 +96,8 @@ func printAudit(t *target, r *audit.Report, asJSON bool) error {
 		return usageError("the records contain no reads or writes to check")
 	}
 	if r.Keys == 0 && r.OK() {
-		return usageError("nothing was checked: the sampled share of keys includes no recorded key; raise --share, " +
-			"or the share of keys that the clients record")
+		return usageError("nothing was checked: no recorded key is in the sample; raise --share, " +
+			"or the share that the clients pass to WithRecord")
 	}
 	for _, l := range r.FirstUnreadable {
 		t.note("%v cannot be read: %s", l.Place, l.Reason)

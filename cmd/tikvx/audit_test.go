@@ -92,7 +92,7 @@ func TestAuditRejectsInvalidInput(t *testing.T) {
 		{"is not a file or pipe", []string{t.TempDir()}},
 		{"no record of a client", []string{other}},
 		{"the records contain no reads or writes to check", []string{empty}},
-		{"the sampled share of keys includes no recorded key", []string{file, "--share", "0.001"}},
+		{"no recorded key is in the sample", []string{file, "--share", "0.001"}},
 		{"--share must be greater than 0", []string{file, "--share", "0"}},
 		{"--share must be greater than 0", []string{file, "--share", "NaN"}},
 	} {
