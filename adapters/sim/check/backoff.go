@@ -33,8 +33,14 @@ func (m *Stores) mayAwaitPD(t *sim.Attempt) bool {
 		r != nil && slices.ContainsFunc(r.Peers, func(p ports.Peer) bool { return t.Client.AwaitsAddress(p.Store) })
 }
 
-// storeEvent is a response that concerns a store, and the time of its arrival.
-type storeEvent struct {
+// leaderHint is a store that a NotLeader error has named as a region's leader.
+type leaderHint struct {
+	region ports.RegionID
+	store  ports.StoreID
+}
+
+// busyReply records which store has returned ServerIsBusy, and when.
+type busyReply struct {
 	store ports.StoreID
 	at    ports.Instant
 }
@@ -42,8 +48,8 @@ type storeEvent struct {
 // awaitsBusyLeader reports whether the client has learnt, after a store demanded a backoff from a call, that this store
 // leads the region. The call then has no reason to try another peer.
 func (a *clientState) awaitsBusyLeader(e *callState, region ports.RegionID) bool {
-	hint, ok := a.hints[region]
-	return ok && hint.store == e.lastBusy.store && hint.at >= e.lastBusy.at
+	at, ok := a.hintedAt[leaderHint{region, e.lastBusy.store}]
+	return ok && at >= e.lastBusy.at
 }
 
 // Queued records how the client's limit on requests in flight to a store has delayed attempt t. Since its previous

@@ -80,8 +80,8 @@ type clientState struct {
 	calls map[sim.Caller]*callState
 	// errorAt has the time of each region's last region error or missing response.
 	errorAt map[ports.RegionID]ports.Instant
-	// hints has the leader that a store last named for each region.
-	hints map[ports.RegionID]storeEvent
+	// hintedAt has the time of the last NotLeader error that named each leader.
+	hintedAt map[leaderHint]ports.Instant
 	// misrouted counts, per region, the requests to a peer other than the one that last served it. A store failure or a
 	// region lookup resets the counts.
 	misrouted map[ports.RegionID]int
@@ -137,7 +137,7 @@ type callState struct {
 	busyAt    ports.Instant
 	version   ports.RegionVersion
 	// lastBusy is the last ServerIsBusy of any kind, which demands a backoff before the next attempt at that store.
-	lastBusy storeEvent
+	lastBusy busyReply
 	// stall is set if the last attempt failed in a way that suggests trying another peer.
 	stall stall
 }
@@ -201,7 +201,7 @@ func (m *Stores) findOrAddClient(c *sim.Client) *clientState {
 		calls:  map[sim.Caller]*callState{},
 		client: c, errorAt: map[ports.RegionID]ports.Instant{},
 		misrouted: map[ports.RegionID]int{}, leaderQueries: map[regionQuery]leaderQuery{},
-		stale: map[ports.RegionVersion]staleEpoch{}, hints: map[ports.RegionID]storeEvent{},
+		stale: map[ports.RegionVersion]staleEpoch{}, hintedAt: map[leaderHint]ports.Instant{},
 	}
 	switch {
 	case len(m.clients) < maxListedClients:
@@ -254,7 +254,7 @@ func (m *Stores) Submitted(t *sim.Attempt) {
 // checkRetry checks an attempt against the earlier failed attempts of its call.
 func (m *Stores) checkRetry(a *clientState, e *callState, t *sim.Attempt) {
 	if !t.Header.IsRetry {
-		e.busyCount, e.lastBusy = 0, storeEvent{} // a new call that reuses the address of a finished call
+		e.busyCount, e.lastBusy = 0, busyReply{} // a new call that reuses the address of a finished call
 		return
 	}
 	if e.busyCount >= maxBusy && e.version == t.Header.Region && len(e.tried) == 1 && e.tried[0] == t.To.Store {
@@ -387,7 +387,7 @@ func (m *Stores) onRegionError(a *clientState, t *sim.Attempt, f *ports.RegionFa
 		m.recordStall(a.callOf(t), t, f)
 	}
 	if f.Kind == ports.FaultNotLeader && f.Leader != (ports.Peer{}) {
-		a.hints[region.ID] = storeEvent{f.Leader.Store, now}
+		a.hintedAt[leaderHint{region.ID, f.Leader.Store}] = now
 	}
 	a.recordStaleEpoch(t, f)
 	s.dead = false
@@ -521,7 +521,7 @@ func (e *callState) recordRegionError(t *sim.Attempt, f *ports.RegionFault) {
 		e.busyStore, e.version, e.busyCount = id, t.Header.Region, 0
 	}
 	if f.Kind == ports.FaultServerIsBusy {
-		e.lastBusy = storeEvent{id, t.Client.Now()}
+		e.lastBusy = busyReply{id, t.Client.Now()}
 	}
 	if f.Kind == ports.FaultServerIsBusy && !f.Deadline && f.Wait == 0 && f.Backoff == 0 {
 		e.busyCount, e.busyAt = e.busyCount+1, t.Client.Now()

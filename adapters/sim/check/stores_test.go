@@ -436,34 +436,32 @@ func TestNeedlessBackoffIsReported(t *testing.T) {
 // A call may wait for a busy store if another call has since learnt that this store leads the region.
 func TestBackoffMayAwaitABusyLeader(t *testing.T) {
 	for _, tt := range []struct {
-		name        string
-		leader      ports.StoreID
-		hintIsOlder bool
-		reports     int
+		name string
+		// before and after are the leaders that another call is told of, around the responses to the waiting call.
+		before, after []ports.StoreID
+		reports       int
 	}{
-		{"the busy store", 1, false, 0},
-		{"an older hint", 1, true, 1},
-		{"another store", 2, false, 1},
+		{"the busy store", nil, []ports.StoreID{1}, 0},
+		{"a new leader during the wait", nil, []ports.StoreID{1, 2}, 0},
+		{"an older hint", []ports.StoreID{1}, nil, 1},
+		{"another store", nil, []ports.StoreID{2}, 1},
 	} {
 		c := newClientScript(t)
 		c.warmUp(2)
-		hint := func() {
-			c.send(3, 3)
-			fault := &ports.RegionFault{Kind: ports.FaultNotLeader, Leader: c.region.Peers[tt.leader-1]}
-			reply := &ports.GetReply{}
-			reply.Fault = fault
-			c.Answered(c.sent[3], reply)
+		hint := func(leaders []ports.StoreID) {
+			for _, leader := range leaders {
+				c.send(3, 3)
+				reply := &ports.GetReply{}
+				reply.Fault = &ports.RegionFault{Kind: ports.FaultNotLeader, Leader: c.region.Peers[leader-1]}
+				c.Answered(c.sent[3], reply)
+			}
 		}
-		if tt.hintIsOlder {
-			hint()
-		}
+		hint(tt.before)
 		c.send(2, 1)
 		c.answer(2, ports.FaultServerIsBusy)
 		c.send(2, 3)
 		c.answer(2, ports.FaultNotLeader)
-		if !tt.hintIsOlder {
-			hint()
-		}
+		hint(tt.after)
 		c.wait(500 * time.Millisecond)
 		c.send(2, 1)
 		require.Len(t, c.Wrong(), tt.reports, tt.name)
