@@ -63,7 +63,12 @@ func TestFailureOfTNamesTheSeed(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			out := outputOfFailure(t, func() { fail(t) })
-			require.Regexp(t, `-sim.seed=0x2["']\n`, out)
+			require.Contains(t, out, "the simulation failed with seed 0x2\n")
+			flag := `-sim.seed=0x2`
+			if name == "transcript" {
+				flag = `-sim.replay=\S+/transcript\.log`
+			}
+			require.Regexp(t, `run it again: .*`+flag+`["']\n`, out)
 			require.Equal(t, 1, strings.Count(out, "the simulation failed"), out)
 			require.NotRegexp(t, "passed|panic", out)
 		})
