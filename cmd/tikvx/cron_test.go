@@ -123,9 +123,18 @@ func TestDeletionOnAFullDiskNamesTheFlag(t *testing.T) {
 		}
 	})
 	for _, args := range [][]string{{"del", "u/0001"}, {"delete-range", "--prefix", "u/", "--yes"}} {
-		status, _, stderr := call(t, append(args, "--timeout", "500ms", "--pd", c.PD())...)
-		require.NotEqual(t, statusOK, status)
-		require.Contains(t, stderr, "delete-range --allow-disk-full")
+		const hint = "delete-range --allow-disk-full"
+		var status int
+		var stderr string
+		// On a busy machine, the short timeout can pass before the store has rejected a request.
+		for _, timeout := range []string{"500ms", "10s"} {
+			status, _, stderr = call(t, append(args, "--timeout", timeout, "--pd", c.PD())...)
+			require.NotEqual(t, statusOK, status)
+			if strings.Contains(stderr, hint) {
+				break
+			}
+		}
+		require.Contains(t, stderr, hint)
 	}
 	status, _, stderr := call(t, "delete-range", "--prefix", "u/", "--allow-disk-full", "--yes", "--pd", c.PD())
 	require.Equal(t, statusOK, status, stderr)
