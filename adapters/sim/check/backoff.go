@@ -46,10 +46,11 @@ type busyReply struct {
 }
 
 // awaitsBusyLeader reports whether the client has learnt, after a store demanded a backoff from a call, that this store
-// leads the region. The call then has no reason to try another peer.
+// leads the region. The call then has no reason to try another peer. A hint after [maxIdleBackoff] explains nothing.
 func (a *clientState) awaitsBusyLeader(e *callState, region ports.RegionID) bool {
-	at, ok := a.hintedAt[leaderHint{region, e.lastBusy.store}]
-	return ok && at >= e.lastBusy.at
+	times := a.hintedAt[leaderHint{region, e.lastBusy.store}]
+	i, _ := slices.BinarySearch(times, e.lastBusy.at)
+	return i < len(times) && times[i].Sub(e.stall.at)-e.stall.queued <= maxIdleBackoff
 }
 
 // Queued records how the client's limit on requests in flight to a store has delayed attempt t. Since its previous

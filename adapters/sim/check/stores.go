@@ -80,8 +80,8 @@ type clientState struct {
 	calls map[sim.Caller]*callState
 	// errorAt has the time of each region's last region error or missing response.
 	errorAt map[ports.RegionID]ports.Instant
-	// hintedAt has the time of the last NotLeader error that named each leader.
-	hintedAt map[leaderHint]ports.Instant
+	// hintedAt has the times of the NotLeader errors that named each leader, in order.
+	hintedAt map[leaderHint][]ports.Instant
 	// misrouted counts, per region, the requests to a peer other than the one that last served it. A store failure or a
 	// region lookup resets the counts.
 	misrouted map[ports.RegionID]int
@@ -201,7 +201,7 @@ func (m *Stores) findOrAddClient(c *sim.Client) *clientState {
 		calls:  map[sim.Caller]*callState{},
 		client: c, errorAt: map[ports.RegionID]ports.Instant{},
 		misrouted: map[ports.RegionID]int{}, leaderQueries: map[regionQuery]leaderQuery{},
-		stale: map[ports.RegionVersion]staleEpoch{}, hintedAt: map[leaderHint]ports.Instant{},
+		stale: map[ports.RegionVersion]staleEpoch{}, hintedAt: map[leaderHint][]ports.Instant{},
 	}
 	switch {
 	case len(m.clients) < maxListedClients:
@@ -387,7 +387,8 @@ func (m *Stores) onRegionError(a *clientState, t *sim.Attempt, f *ports.RegionFa
 		m.recordStall(a.callOf(t), t, f)
 	}
 	if f.Kind == ports.FaultNotLeader && f.Leader != (ports.Peer{}) {
-		a.hintedAt[leaderHint{region.ID, f.Leader.Store}] = now
+		hint := leaderHint{region.ID, f.Leader.Store}
+		a.hintedAt[hint] = append(a.hintedAt[hint], now)
 	}
 	a.recordStaleEpoch(t, f)
 	s.dead = false

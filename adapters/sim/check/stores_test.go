@@ -443,6 +443,7 @@ func TestBackoffMayAwaitABusyLeader(t *testing.T) {
 	}{
 		{"the busy store", nil, []ports.StoreID{1}, 0},
 		{"a new leader during the wait", nil, []ports.StoreID{1, 2}, 0},
+		{"a late hint", nil, []ports.StoreID{2, 2, 1}, 1},
 		{"an older hint", []ports.StoreID{1}, nil, 1},
 		{"another store", nil, []ports.StoreID{2}, 1},
 	} {
