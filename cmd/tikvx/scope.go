@@ -2,9 +2,11 @@ package main
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/core/key"
 )
 
 // scope describes the cluster and keyspace of the range, for a confirmation prompt. For a command that the stores would
@@ -25,27 +27,40 @@ func (r *rangeFlags) scope(ctx context.Context, db *tikvx.Client, t *target) (st
 }
 
 func (r *rangeFlags) scopeAcrossKeyspaces(ctx context.Context, db *tikvx.Client, t *target) (string, error) {
-	switch listed, err := listsKeyspaces(ctx, db); {
-	case err != nil:
+	list, err := keyspacesOf(ctx, db)
+	if err != nil {
 		return "", err
-	case !listed:
-		// The default keyspace may be the only one. That changes only the prompt, so a failed probe is ignored.
-		if uses, _ := t.seemsToUseKeyspaces(ctx, db); !uses {
-			return " in " + t.describe(), nil
-		}
-	case !r.allKeyspaces:
+	}
+	listed := slices.ContainsFunc(list, isNotDefault)
+	if listed && !r.allKeyspaces {
 		return "", usageError("the cluster has several keyspaces: select one with --keyspace, " +
 			"or all of them with --all-keyspaces")
 	}
-	bounds, err := r.parse()
-	switch start, end := string(bounds.Start), string(bounds.End); { // a keyspace's transactional keys begin with x
-	case start > "x", end != "" && end < "y":
+	uses, err := t.seemsToUseKeyspaces(ctx, db)
+	if err != nil { // the probe only words the prompt
+		uses = listed
+	}
+	if !uses {
+		return " in " + t.describe(), nil
+	}
+	switch bounds, err := r.parse(); {
+	case !reachesEachKeyspace(bounds, list):
 		return " in " + t.describe() + " (the bounds must include the keyspace prefix, and do not apply within each " +
 			"keyspace; TiDB's keys begin with m or t)", err
-	case start < "u":
+	case string(bounds.Start) < "u":
 		return " in all keyspaces of " + t.describe() + ", and in TiDB's data outside them", err
+	default:
+		return " in all keyspaces of " + t.describe(), err
 	}
-	return " in all keyspaces of " + t.describe(), err
+}
+
+// reachesEachKeyspace reports whether a range of stored keys has transactional keys of the default keyspace, and of
+// each keyspace in list.
+func reachesEachKeyspace(r tikvx.KeyRange, list []tikvx.Keyspace) bool {
+	misses := func(k tikvx.Keyspace) bool {
+		return !r.Overlaps(key.Codec{Keyspace: &key.Keyspace{ID: k.ID}}.Stored(tikvx.KeyRange{}))
+	}
+	return !misses(tikvx.Keyspace{}) && !slices.ContainsFunc(list, misses)
 }
 
 // describe names the command's cluster, and its keyspace if it has one.

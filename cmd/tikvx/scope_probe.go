@@ -64,11 +64,19 @@ func probeKey(start []byte, raw bool) []byte {
 
 // listsKeyspaces reports whether PD lists a keyspace besides the default one.
 func listsKeyspaces(ctx context.Context, db *tikvx.Client) (bool, error) {
+	list, err := keyspacesOf(ctx, db)
+	return slices.ContainsFunc(list, isNotDefault), err
+}
+
+func isNotDefault(k tikvx.Keyspace) bool { return k.Name != defaultKeyspace }
+
+// keyspacesOf returns PD's list of keyspaces, which is empty if PD is too old to have one.
+func keyspacesOf(ctx context.Context, db *tikvx.Client) ([]tikvx.Keyspace, error) {
 	list, err := db.Admin().Keyspaces(ctx)
-	if errors.Is(err, tikvx.ErrUnsupported) { // an old PD has no keyspaces
-		return false, nil
+	if errors.Is(err, tikvx.ErrUnsupported) {
+		return nil, nil
 	}
-	return slices.ContainsFunc(list, func(k tikvx.Keyspace) bool { return k.Name != defaultKeyspace }), err
+	return list, err
 }
 
 // acceptsKeyspaces reports whether a read in the default keyspace succeeds.

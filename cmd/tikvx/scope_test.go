@@ -148,6 +148,12 @@ func TestPromptsNameWhatTheCommandReaches(t *testing.T) {
 		destroy + "--all-keyspaces --prefix tmp/":   "do not apply within each keyspace",
 		flashback + "--all-keyspaces --prefix tmp/": "do not apply within each keyspace",
 		flashback + "--all-keyspaces --all":         "and in TiDB's data outside them",
+
+		flashback + "--all-keyspaces --from a --to x1":                 "and in TiDB's data outside them",
+		destroy + "--all-keyspaces --from v --to x1":                   "in all keyspaces of",
+		destroy + "--all-keyspaces --prefix xyz":                       "do not apply within each keyspace",
+		destroy + "--all-keyspaces --key-format hex --prefix 78000000": "do not apply within each keyspace",
+		destroy + "--all-keyspaces --key-format hex --prefix 78000001": "do not apply within each keyspace",
 	} {
 		status, _, stderr := callWith(t, "no\n", strings.Fields(line+" --pd "+u.pd)...)
 		require.Equal(t, statusUsage, status, stderr)
@@ -163,6 +169,17 @@ func TestPromptNamesTiDBWithOnlyTheDefaultKeyspace(t *testing.T) {
 		require.Contains(t, stderr, "destroy all keys")
 		require.Equal(t, want, strings.Contains(stderr, "TiDB"), stderr)
 	}
+}
+
+// Stores with API version 1 have no prefixes, whatever PD lists, so the bounds apply to the user's keys.
+func TestPromptNamesNoKeyspaceWithAPIVersion1(t *testing.T) {
+	t.Parallel()
+	u := cli{t: t, pd: cluster(t, sim.Config{API: sim.APIV1})}
+	u.createShop()
+	line := "destroy-range --unused-since 0s --all-keyspaces --prefix tmp/ --pd " + u.pd
+	_, _, stderr := callWith(t, "no\n", strings.Fields(line)...)
+	require.Contains(t, stderr, "destroy all keys")
+	require.NotContains(t, stderr, "keyspace")
 }
 
 // An empty flag value, as from an unset shell variable, must not be treated as the flag's default.
