@@ -13,16 +13,20 @@ import (
 // mounted bucket does.
 type folderCalls struct {
 	rename func(from, to string) error
+	link   func(from, to string) error
 	remove func(path string) error
 }
 
-func systemFolder() folderCalls { return folderCalls{rename: os.Rename, remove: os.Remove} }
+func systemFolder() folderCalls {
+	return folderCalls{rename: os.Rename, link: os.Link, remove: os.Remove}
+}
 
 // errPartialRemains means that replaceFile has succeeded except for the removal of the partial file.
 var errPartialRemains = errors.New("its temporary copy remains")
 
 // replaceFile moves the closed file partial to path. It follows a symbolic link at path, and preserves permissions,
-// owner and hard links. If a rename cannot do that, or fails, the content is copied, and partial is then removed.
+// owner and hard links. If a rename cannot do that, or fails, the content is linked or copied, and partial is then
+// removed.
 func (f folderCalls) replaceFile(path, partial string) error {
 	resolved, err := filepath.EvalSymlinks(path)
 	isNew := err != nil
@@ -32,7 +36,7 @@ func (f folderCalls) replaceFile(path, partial string) error {
 	if (isNew || copyAttributes(partial, resolved)) && f.rename(partial, resolved) == nil {
 		return syncName(path)
 	}
-	if err := f.copyFile(resolved, partial, isNew); err != nil {
+	if err := f.linkOrCopy(resolved, partial, isNew); err != nil {
 		return fmt.Errorf("replace %s: %w; the complete output is in %s", path, err, partial)
 	}
 	if err := f.remove(partial); err != nil {
@@ -46,6 +50,15 @@ func (f folderCalls) replaceFile(path, partial string) error {
 func copyAttributes(partial, path string) bool {
 	info, err := os.Stat(path)
 	return err == nil && hasOneLink(path, info) && copyOwner(partial, info) && os.Chmod(partial, info.Mode().Perm()) == nil
+}
+
+// linkOrCopy gives path the content of partial. A new file is a hard link if possible, because an append-only folder
+// would keep a copy that fails halfway.
+func (f folderCalls) linkOrCopy(path, partial string, isNew bool) error {
+	if isNew && f.link(partial, path) == nil {
+		return syncName(path)
+	}
+	return f.copyFile(path, partial, isNew)
 }
 
 // copyFile copies the content of partial to path. A new file gets the permissions of partial, and is removed if the
@@ -70,10 +83,10 @@ func (f folderCalls) copyFile(path, partial string, isNew bool) error {
 	}
 	_, err = io.Copy(to, from)
 	switch err = cmp.Or(err, to.Sync(), to.Close()); {
-	case !isNew:
+	case err == nil && isNew:
+		return syncName(path)
+	case err == nil, isNew && f.remove(path) == nil:
 		return err
-	case err != nil:
-		return errors.Join(err, f.remove(path))
 	}
-	return syncName(path)
+	return fmt.Errorf("%w; the file is incomplete", err)
 }
