@@ -70,3 +70,34 @@ func TestMonitorSeesEverything(t *testing.T) {
 	require.True(t, s.c.Crashed())
 	require.Equal(t, "c", s.c.Name())
 }
+
+// dropMonitor records for each reply whether the client drops it.
+type dropMonitor struct {
+	countingMonitor
+	dropped []bool
+}
+
+func (m *dropMonitor) Answered(a *Attempt, _ ports.Reply) { m.dropped = append(m.dropped, a.Dropped()) }
+
+// droppingSink drops the events of one token.
+type droppingSink struct{ finished ports.Tok }
+
+func (droppingSink) Post(ports.Event)           {}
+func (s droppingSink) Drops(tok ports.Tok) bool { return tok == s.finished }
+
+func TestMonitorLearnsWhichRepliesAreDropped(t *testing.T) {
+	s := newHarness(t, Config{Chooser: Boring{}})
+	seen := &dropMonitor{}
+	s.w.Watch(seen)
+	to, hdr := s.address(s.w.regions.Ordered[0], 0)
+	get := &ports.GetRequest{Key: []byte("k"), TS: 1}
+	sink := droppingSink{finished: s.tok()}
+	for _, tok := range []ports.Tok{sink.finished, s.tok()} {
+		s.c.Submit(to, &hdr, get, ports.Never, tok, sink)
+		s.c.Open(to, &hdr, get).More(ports.Never, tok, sink)
+		s.drain()
+	}
+	s.c.Submit(to, &hdr, get, ports.Never, sink.finished, s) // an ordinary sink drops nothing
+	s.drain()
+	require.Equal(t, []bool{true, true, false, false, false}, seen.dropped)
+}

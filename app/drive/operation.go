@@ -126,7 +126,7 @@ func (o *operation) Post(ev ports.Event) {
 		defer notify(o.freeSlot(&ev)...)
 	}
 	o.mu.Lock()
-	if o.runner == unused || o.staleToken(ev.Tok) {
+	if o.isLate(ev.Tok) {
 		o.mu.Unlock()
 		if ev.Lease != nil {
 			ev.Lease.Release()
@@ -145,6 +145,17 @@ func (o *operation) Post(ev ports.Event) {
 		o.loop.add(o)
 	}
 }
+
+// Drops reports whether Post would drop an event with this token. The simulator's monitors use it to learn which
+// responses a client sees.
+func (o *operation) Drops(tok ports.Tok) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.isLate(tok)
+}
+
+// isLate reports whether the use of the operation that issued a token has finished. o.mu must be held.
+func (o *operation) isLate(tok ports.Tok) bool { return o.runner == unused || o.staleToken(tok) }
 
 // staleToken reports whether a token comes from a previous use of the operation. The state machine would ignore such an
 // event, but only after its caller was woken. These events are frequent: every commit arms a timer for its first

@@ -1,6 +1,7 @@
 package check
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -39,10 +40,19 @@ type leaderHint struct {
 	store  ports.StoreID
 }
 
-// busyReply records which store has returned ServerIsBusy, and when.
+// busyReply records which store has returned ServerIsBusy, and when. until is the latest end of the backoff that the
+// error demands.
 type busyReply struct {
-	store ports.StoreID
-	at    ports.Instant
+	store     ports.StoreID
+	at, until ports.Instant
+}
+
+// maxBusyBackoff is the longest backoff after a ServerIsBusy that names no backoff.
+const maxBusyBackoff = 10 * time.Second
+
+func newBusyReply(t *sim.Attempt, f *ports.RegionFault) busyReply {
+	now := t.Client.Now()
+	return busyReply{store: t.To.Store, at: now, until: now.Add(cmp.Or(f.Backoff, maxBusyBackoff))}
 }
 
 // awaitsBusyLeader reports whether the client has learnt, after a store demanded a backoff from a call, that this store
@@ -51,6 +61,16 @@ func (a *clientState) awaitsBusyLeader(e *callState, region ports.RegionID) bool
 	times := a.hintedAt[leaderHint{region, e.lastBusy.store}]
 	i, _ := slices.BinarySearch(times, e.lastBusy.at)
 	return i < len(times) && times[i].Sub(e.stall.at)-e.stall.queued <= maxIdleBackoff
+}
+
+// idleTime returns how long a call has backed off between its stall and attempt t. Time at the store limit does not
+// count, nor does the backoff that a busy leader has demanded.
+func (a *clientState) idleTime(e *callState, t *sim.Attempt) time.Duration {
+	from := e.stall.at
+	if a.awaitsBusyLeader(e, t.Header.Region.ID) {
+		from = max(from, e.lastBusy.until)
+	}
+	return t.Sent.Sub(from) - e.stall.queued
 }
 
 // Queued records how the client's limit on requests in flight to a store has delayed attempt t. Since its previous
@@ -72,11 +92,14 @@ func (m *Stores) Queued(t *sim.Attempt, d time.Duration, skipped []ports.StoreID
 const maxIdleBackoff = 20 * time.Millisecond
 
 // checkIdleBackoff reports a call that backed off after a stall without having tried a voter on a healthy store. Time
-// spent on a PD query, at the store limit, or waiting for a busy leader does not count as backoff.
+// spent on a PD query does not count as backoff.
 func (m *Stores) checkIdleBackoff(a *clientState, e *callState, t *sim.Attempt) {
 	s := e.stall
-	if s.at == 0 || t.Sent.Sub(s.at)-s.queued <= maxIdleBackoff || s.version != t.Header.Region ||
-		a.queriedAt >= s.at || t.Client.Locating() || a.limited || a.awaitsBusyLeader(e, t.Header.Region.ID) {
+	if s.at == 0 || s.version != t.Header.Region || a.queriedAt >= s.at || t.Client.Locating() || a.limited {
+		return
+	}
+	idle := a.idleTime(e, t)
+	if idle <= maxIdleBackoff {
 		return
 	}
 	r := m.region(t.Header.Region.ID)
@@ -87,7 +110,7 @@ func (m *Stores) checkIdleBackoff(a *clientState, e *callState, t *sim.Attempt) 
 		o := a.store(p.Store)
 		if !slices.Contains(e.tried, p.Store) && o.isAlternative(p, t) && o.since < s.at {
 			m.report(t.Client, "pauses for %v before it asks for region %d again, and has not asked store %d",
-				t.Sent.Sub(s.at)-s.queued, r.ID, p.Store)
+				idle, r.ID, p.Store)
 			return
 		}
 	}

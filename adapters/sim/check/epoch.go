@@ -29,19 +29,10 @@ func provesStale(version ports.RegionVersion, f *ports.RegionFault) bool {
 	})
 }
 
-// recordStaleEpoch records the epoch of an attempt if the region error proves it stale.
+// recordStaleEpoch records the epoch of an attempt if the client sees a region error that proves it stale.
 func (a *clientState) recordStaleEpoch(t *sim.Attempt, f *ports.RegionFault) {
-	if _, known := a.stale[t.Header.Region]; !known && provesStale(t.Header.Region, f) {
+	if _, known := a.stale[t.Header.Region]; !known && provesStale(t.Header.Region, f) && a.sees(t) {
 		a.stale[t.Header.Region] = staleEpoch{at: t.Client.Now(), lookups: a.lookups}
-	}
-}
-
-// forgetStaleSend takes an attempt without a response out of the count of its rejected epoch. The rejection may have
-// reached a finished call, and the client then learns of it only from the next response.
-func (a *clientState) forgetStaleSend(t *sim.Attempt) {
-	if r := a.stale[t.Header.Region]; r.sent > 0 && t.Sent.Sub(r.at) > reactionTime {
-		r.sent--
-		a.stale[t.Header.Region] = r
 	}
 }
 

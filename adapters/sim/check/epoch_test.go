@@ -47,15 +47,16 @@ func TestStaleEpochIsAllowedAfterRegionTTL(t *testing.T) {
 	}
 }
 
-// The rejection may have reached a finished call. Attempts without a response then cannot correct the region cache.
-func TestLostAttemptsDoNotCountAsStaleEpochResends(t *testing.T) {
-	c := newClientScript(t)
-	c.send(1, 1)
-	c.answer(1, ports.FaultEpochNotMatch)
-	for store := range ports.StoreID(3) {
-		c.send(2, store+1)
-		c.lose(2, ports.CauseConnection)
+// A rejection counts only if the client sees it. Resends then count even if they get no response.
+func TestStaleEpochCountsOnlyIfTheClientSeesTheRejection(t *testing.T) {
+	for name, tt := range responseCases() {
+		c := newClientScript(t)
+		tt.send(c, 1)
+		c.answer(1, ports.FaultEpochNotMatch)
+		for store := range ports.StoreID(3) {
+			c.send(2, store+1)
+			c.lose(2, ports.CauseConnection)
+		}
+		require.Equal(t, tt.seen, len(c.Wrong()) > 0, "%s: %v", name, c.Wrong())
 	}
-	c.send(2, 1)
-	require.Empty(t, c.Wrong())
 }

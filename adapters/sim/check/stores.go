@@ -80,6 +80,8 @@ type clientState struct {
 	calls map[sim.Caller]*callState
 	// errorAt has the time of each region's last region error or missing response.
 	errorAt map[ports.RegionID]ports.Instant
+	// rollbackAt has the time of each operation's last rollback request.
+	rollbackAt map[ports.Sink]ports.Instant
 	// hintedAt has the times of the NotLeader errors that named each leader, in order.
 	hintedAt map[leaderHint][]ports.Instant
 	// misrouted counts, per region, the requests to a peer other than the one that last served it. A store failure or a
@@ -107,9 +109,6 @@ type storeState struct {
 	probed    string
 	probedAt  ports.Instant
 	suspected bool
-	// unconfirmed is set until the end of a probe during which the store has responded. If that response belongs to a
-	// finished call, the client has not seen it, and still avoids the store.
-	unconfirmed bool
 }
 
 // regionQuery identifies a region lookup in PD.
@@ -202,6 +201,7 @@ func (m *Stores) findOrAddClient(c *sim.Client) *clientState {
 		client: c, errorAt: map[ports.RegionID]ports.Instant{},
 		misrouted: map[ports.RegionID]int{}, leaderQueries: map[regionQuery]leaderQuery{},
 		stale: map[ports.RegionVersion]staleEpoch{}, hintedAt: map[leaderHint][]ports.Instant{},
+		rollbackAt: map[ports.Sink]ports.Instant{},
 	}
 	switch {
 	case len(m.clients) < maxListedClients:
@@ -229,6 +229,9 @@ func (m *Stores) Submitted(t *sim.Attempt) {
 	}
 	m.checkKeysInRegion(t)
 	a := m.stateOf(t.Client)
+	if t.Request.Verb() == ports.VerbBatchRollback {
+		a.rollbackAt[t.Caller.Sink] = t.Sent
+	}
 	if len(a.stale) > 0 {
 		m.checkStaleEpoch(a, t)
 	}
@@ -287,8 +290,8 @@ func isResolvable(t *sim.Attempt, id ports.StoreID) bool {
 
 // isAlternative reports whether the client could have sent attempt t to peer p on this store instead.
 func (s *storeState) isAlternative(p ports.Peer, t *sim.Attempt) bool {
-	return p.Role == ports.RoleVoter && !p.Witness && s.healthy && !s.unconfirmed &&
-		t.Sent.Sub(s.since) > reactionTime && isResolvable(t, p.Store)
+	return p.Role == ports.RoleVoter && !p.Witness && s.healthy && t.Sent.Sub(s.since) > reactionTime &&
+		isResolvable(t, p.Store)
 }
 
 // checkDeadStore reports an attempt at a dead store if a better peer was available or the timeout is too long.
@@ -343,6 +346,13 @@ func (m *Stores) Answered(t *sim.Attempt, reply ports.Reply) {
 	m.sent.end(t)
 }
 
+// sees reports whether the client sees the response to an attempt. A finished operation drops its responses, and a
+// commit that has begun to roll back ignores those of its prewrites.
+func (a *clientState) sees(t *sim.Attempt) bool {
+	abandoned := t.Request.Verb() == ports.VerbPrewrite && a.rollbackAt[t.Caller.Sink] > t.Sent
+	return !abandoned && !t.Dropped()
+}
+
 // onServed records a reply without a region error.
 func (m *Stores) onServed(a *clientState, t *sim.Attempt) {
 	now, region := t.Client.Now(), &t.Header.Region
@@ -354,11 +364,11 @@ func (m *Stores) onServed(a *clientState, t *sim.Attempt) {
 		return
 	}
 	s := a.store(t.To.Store)
-	if !s.healthy {
-		// The response may belong to a finished call, in which case the client continues to probe.
+	if !s.healthy && a.sees(t) {
+		// A probe in flight may still fail, in which case the client continues to probe.
 		*s = storeState{
 			healthy: true, since: now, disturbedAt: s.disturbedAt, failedAt: s.failedAt,
-			suspected: s.suspected || s.probed != "", unconfirmed: s.unconfirmed || s.probed != "",
+			suspected: s.suspected || s.probed != "",
 		}
 	}
 	if isReplicaRead(t) {
@@ -386,7 +396,7 @@ func (m *Stores) onRegionError(a *clientState, t *sim.Attempt, f *ports.RegionFa
 		a.callOf(t).recordRegionError(t, f)
 		m.recordStall(a.callOf(t), t, f)
 	}
-	if f.Kind == ports.FaultNotLeader && f.Leader != (ports.Peer{}) {
+	if f.Kind == ports.FaultNotLeader && f.Leader != (ports.Peer{}) && a.sees(t) {
 		hint := leaderHint{region.ID, f.Leader.Store}
 		a.hintedAt[hint] = append(a.hintedAt[hint], now)
 	}
@@ -418,7 +428,6 @@ func (m *Stores) Unanswered(t *sim.Attempt, cause ports.CauseKind) {
 	defer m.sent.end(t)
 	s := a.store(t.To.Store)
 	s.healthy, s.disturbedAt = false, now
-	a.forgetStaleSend(t)
 	switch cause {
 	case ports.CauseTimeout:
 		if now.Sub(t.Sent) >= minTimeout {
@@ -484,7 +493,6 @@ func (m *Stores) Probing(c *sim.Client, to ports.Endpoint) {
 func (m *Stores) Probed(c *sim.Client, to ports.Endpoint, cause ports.CauseKind) {
 	a, now := m.stateOf(c), c.Now()
 	s := a.store(to.Store)
-	s.unconfirmed = false
 	if s.probed != to.Address || cause == ports.CauseClosed {
 		return
 	}
@@ -522,7 +530,7 @@ func (e *callState) recordRegionError(t *sim.Attempt, f *ports.RegionFault) {
 		e.busyStore, e.version, e.busyCount = id, t.Header.Region, 0
 	}
 	if f.Kind == ports.FaultServerIsBusy {
-		e.lastBusy = busyReply{id, t.Client.Now()}
+		e.lastBusy = newBusyReply(t, f)
 	}
 	if f.Kind == ports.FaultServerIsBusy && !f.Deadline && f.Wait == 0 && f.Backoff == 0 {
 		e.busyCount, e.busyAt = e.busyCount+1, t.Client.Now()

@@ -45,14 +45,19 @@ func (c *clientScript) send(call ports.Addr, store ports.StoreID) {
 }
 
 func (c *clientScript) sendFor(call ports.Addr, store ports.StoreID, timeout time.Duration) {
+	c.sent[call] = c.attempt(call, store, timeout)
+	c.Submitted(c.sent[call])
+}
+
+// attempt waits for the time of the next event, and returns a routed call's next attempt.
+func (c *clientScript) attempt(call ports.Addr, store ports.StoreID, timeout time.Duration) *sim.Attempt {
 	c.wait(10 * time.Millisecond)
 	now := c.world.Now()
-	c.sent[call] = &sim.Attempt{
+	return &sim.Attempt{
 		Client: c.client, To: endpoint(store), Request: &ports.GetRequest{}, Sent: now, Deadline: now.Add(timeout),
 		Header: &ports.Header{IsRetry: c.sent[call] != nil, Region: c.version, Peer: c.region.Peers[store-1]},
 		Caller: sim.Caller{Addr: call},
 	}
-	c.Submitted(c.sent[call])
 }
 
 func endpoint(store ports.StoreID) ports.Endpoint { return ports.Endpoint{Store: store, Address: "a"} }
@@ -65,6 +70,18 @@ func (c *clientScript) answer(call ports.Addr, kind ports.FaultKind) {
 		reply.Fault = &ports.RegionFault{Kind: kind, Regions: []ports.Region{{RegionVersion: ports.RegionVersion{ID: 8}}}}
 	}
 	c.Answered(c.sent[call], reply)
+}
+
+// reject delivers a reply with a region error to a call at once.
+func (c *clientScript) reject(call ports.Addr, f ports.RegionFault) {
+	reply := &ports.GetReply{}
+	reply.Fault = &f
+	c.Answered(c.sent[call], reply)
+}
+
+// hint delivers a NotLeader error that names a leader to a call at once.
+func (c *clientScript) hint(call ports.Addr, leader ports.StoreID) {
+	c.reject(call, ports.RegionFault{Kind: ports.FaultNotLeader, Leader: c.region.Peers[leader-1]})
 }
 
 func (c *clientScript) lose(call ports.Addr, cause ports.CauseKind) {
@@ -94,6 +111,58 @@ func (c *clientScript) kill() {
 	c.send(9, 1)
 	c.lose(9, ports.CauseConnection)
 	c.probe(1, ports.CauseConnection)
+}
+
+// operation is the sink of a client's operation.
+type operation struct{ finished bool }
+
+func (*operation) Post(ports.Event)       {}
+func (o *operation) Drops(ports.Tok) bool { return o.finished }
+
+// sendFrom simulates the first attempt of an operation's routed call.
+func (c *clientScript) sendFrom(op *operation, call ports.Addr, store ports.StoreID, req ports.Request) {
+	c.sent[call] = c.attempt(call, store, time.Second)
+	c.sent[call].Caller.Sink, c.sent[call].Request = op, req
+	c.Submitted(c.sent[call])
+}
+
+// responseCase sends call 1 to a store. seen is whether the client will see the response.
+type responseCase struct {
+	seen bool
+	send func(*clientScript, ports.StoreID)
+}
+
+func responseCases() map[string]responseCase {
+	get, prewrite, rollback := &ports.GetRequest{}, &ports.PrewriteRequest{}, &ports.BatchRollbackRequest{}
+	return map[string]responseCase{
+		"a running operation": {true, func(c *clientScript, store ports.StoreID) {
+			c.sendFrom(&operation{}, 1, store, get)
+		}},
+		"a finished operation": {false, func(c *clientScript, store ports.StoreID) {
+			op := &operation{}
+			c.sendFrom(op, 1, store, get)
+			op.finished = true
+		}},
+		"a prewrite before its rollback": {false, func(c *clientScript, store ports.StoreID) {
+			op := &operation{}
+			c.sendFrom(op, 1, store, prewrite)
+			c.sendFrom(op, 8, store, rollback)
+		}},
+		"a prewrite before another commit's rollback": {true, func(c *clientScript, store ports.StoreID) {
+			c.sendFrom(&operation{}, 1, store, prewrite)
+			c.sendFrom(&operation{}, 8, store, rollback)
+		}},
+		"a prewrite of a reused operation": {true, func(c *clientScript, store ports.StoreID) {
+			op := &operation{}
+			c.sendFrom(op, 8, store, rollback)
+			c.sendFrom(op, 1, store, prewrite)
+		}},
+		"one of several rollbacks": {true, func(c *clientScript, store ports.StoreID) {
+			op := &operation{}
+			c.sendFrom(op, 1, store, rollback)
+			c.sendFrom(op, 8, store, rollback)
+		}},
+	}
 }
 
 // deadStoreCases returns valid reactions to stores that are dead or seem dead.
@@ -452,9 +521,7 @@ func TestBackoffMayAwaitABusyLeader(t *testing.T) {
 		hint := func(leaders []ports.StoreID) {
 			for _, leader := range leaders {
 				c.send(3, 3)
-				reply := &ports.GetReply{}
-				reply.Fault = &ports.RegionFault{Kind: ports.FaultNotLeader, Leader: c.region.Peers[leader-1]}
-				c.Answered(c.sent[3], reply)
+				c.hint(3, leader)
 			}
 		}
 		hint(tt.before)
@@ -469,23 +536,63 @@ func TestBackoffMayAwaitABusyLeader(t *testing.T) {
 	}
 }
 
-// A response that arrives during a probe may belong to a finished call. The store is healthy once the probe ends.
-func TestBackoffMayAvoidAStoreUntilItsProbeEnds(t *testing.T) {
-	for ended, reports := range map[bool]int{false: 0, true: 1} {
+// The wait for a busy leader ends with the backoff that the store has named, or else after ten seconds.
+func TestWaitForABusyLeaderIsBounded(t *testing.T) {
+	for _, tt := range []struct {
+		named, pause time.Duration
+		reports      int
+	}{
+		{0, 9900 * time.Millisecond, 0},
+		{0, 10 * time.Second, 1},
+		{time.Second, 900 * time.Millisecond, 0},
+		{time.Second, time.Second, 1},
+		{time.Minute, 59 * time.Second, 0},
+	} {
 		c := newClientScript(t)
-		c.send(1, 2)
+		c.warmUp(2)
+		c.send(2, 1)
+		c.reject(2, ports.RegionFault{Kind: ports.FaultServerIsBusy, Backoff: tt.named})
+		c.send(2, 3)
+		c.answer(2, ports.FaultNotLeader)
+		c.send(3, 3)
+		c.hint(3, 1)
+		c.wait(tt.pause)
+		c.send(2, 1)
+		require.Len(t, c.Wrong(), tt.reports, "a pause of %v for a backoff of %v", tt.pause, tt.named)
+	}
+}
+
+// A hint that the client does not see is no reason to wait for a busy store.
+func TestBusyLeaderCountsOnlyIfTheClientSeesTheHint(t *testing.T) {
+	for name, tt := range responseCases() {
+		c := newClientScript(t)
+		c.warmUp(2)
+		tt.send(c, 3)
+		c.send(2, 1)
+		c.answer(2, ports.FaultServerIsBusy)
+		c.send(2, 3)
+		c.answer(2, ports.FaultNotLeader)
+		c.hint(1, 1)
+		c.wait(500 * time.Millisecond)
+		c.send(2, 1)
+		require.Equal(t, tt.seen, len(c.Wrong()) == 0, "%s: %v", name, c.Wrong())
+	}
+}
+
+// A response proves that a store is healthy, even during a probe, but only if the client sees it.
+func TestStoreIsHealthyOnlyIfTheClientSeesItsResponse(t *testing.T) {
+	for name, tt := range responseCases() {
+		c := newClientScript(t)
+		tt.send(c, 2)
 		c.send(3, 2)
 		c.lose(3, ports.CauseConnection)
 		c.Probing(c.client, endpoint(2))
 		c.answer(1, ports.FaultNone)
-		if ended {
-			c.Probed(c.client, endpoint(2), ports.CauseNone)
-		}
 		c.send(2, 1)
 		c.answer(2, ports.FaultNotLeader)
 		c.wait(500 * time.Millisecond)
 		c.send(2, 1)
-		require.Len(t, c.Wrong(), reports, "ended: %v", ended)
+		require.Equal(t, tt.seen, len(c.Wrong()) > 0, "%s: %v", name, c.Wrong())
 	}
 }
 

@@ -35,6 +35,15 @@ type Attempt struct {
 	// Caller identifies the routed call: it is the same for all attempts of one call, and differs between calls that
 	// run at the same time.
 	Caller Caller
+	// tok is the token of the event that carries the result.
+	tok ports.Tok
+}
+
+// Dropped reports whether the client would drop the attempt's result now, because the operation that sent the request
+// has finished.
+func (a *Attempt) Dropped() bool {
+	sink, ok := a.Caller.Sink.(interface{ Drops(ports.Tok) bool })
+	return ok && sink.Drops(a.tok)
 }
 
 // Caller identifies a client's routed call by the sink and address that receive its events.
@@ -48,8 +57,9 @@ func (n *Network) attempt(c *Call) *Attempt {
 	a := &n.attemptBuf // assigned field by field, because a literal would be built on the stack and copied
 	a.Client, a.To, a.Header, a.Request = c.Client, c.To, &c.Header, c.Request
 	a.Sent, a.Deadline, a.Caller = c.submittedAt, c.deadline, Caller{c.sink, c.tok.Addr}
+	a.tok = c.tok
 	if s := StreamOf(c); s != nil {
-		a.Caller = s.opener
+		a.Caller, a.tok = s.opener, s.tok
 	}
 	return a
 }
