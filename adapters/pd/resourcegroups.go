@@ -78,6 +78,10 @@ func resourceError(err error, respErr *manager.Error) error {
 
 // acquireTokens sends one token request on a new stream. The stream is not kept, because a client only requests tokens
 // every few seconds.
+//
+// The stream is closed and read to its end, unless ctx ends first. If it were cancelled, PD would close the connection
+// over which it relays all clients' streams to a separate resource manager (PD:
+// server/resource_group_proxy_service.go).
 func (a *adminCall) acquireTokens(ctx context.Context, reply *ports.AdminReply) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -89,7 +93,11 @@ func (a *adminCall) acquireTokens(ctx context.Context, reply *ports.AdminReply) 
 		_, err = stream.Recv() // Recv returns the reason why Send failed
 		return err
 	}
+	_ = stream.CloseSend() // Recv returns any failure
 	r, err := stream.Recv()
+	if err == nil {
+		_, _ = stream.Recv() // the response is valid however the stream ends
+	}
 	if err = resourceError(err, r.GetError()); err != nil {
 		return err
 	}

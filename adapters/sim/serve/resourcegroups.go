@@ -2,6 +2,8 @@ package serve
 
 import (
 	"context"
+	"errors"
+	"io"
 	"time"
 
 	"github.com/pingcap/kvproto/pkg/meta_storagepb"
@@ -101,6 +103,9 @@ func (m *resourceManager) AcquireTokenBuckets(
 ) error {
 	for {
 		req, err := stream.Recv()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
 		if err != nil {
 			return err
 		}
