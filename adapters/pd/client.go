@@ -153,10 +153,12 @@ func (c *Client) Timestamp(deadline ports.Instant, tok ports.Tok, sink ports.Sin
 	c.tso.request(deadline, tok, sink)
 }
 
-// Close fails all calls in flight and stops the client's goroutines.
+// Close fails all calls in flight and stops the client's goroutines. It first waits up to 100 ms for the timestamp
+// requests that a follower relays.
 func (c *Client) Close() {
 	c.closeOnce.Do(func() {
 		recapture()
+		c.tso.awaitRelayed()
 		c.cancel()
 		c.tso.close()
 		c.calls.close()

@@ -30,6 +30,8 @@ type trio struct {
 	// served and relayed count the requests that followers have served themselves, and the requests and streams that they
 	// have passed on. streams is the number of open relayed streams.
 	served, relayed, streams atomic.Int32
+	// undelivered counts the responses that a follower could not relay, because the client had ended the stream.
+	undelivered atomic.Int32
 	// isolated makes the followers unable to reach the leader.
 	isolated atomic.Bool
 
@@ -110,7 +112,21 @@ func (r *trio) onStream(_ any, stream grpc.ServerStream, _ *grpc.StreamServerInf
 	r.relayed.Add(1)
 	r.streams.Add(1)
 	defer r.streams.Add(-1)
-	return serve(r.pd, stream)
+	return serve(r.pd, relayedStream{stream, &r.undelivered})
+}
+
+// relayedStream counts the responses that cannot be sent.
+type relayedStream struct {
+	grpc.ServerStream
+	undelivered *atomic.Int32
+}
+
+func (s relayedStream) SendMsg(m any) error {
+	err := s.ServerStream.SendMsg(m)
+	if err != nil {
+		s.undelivered.Add(1)
+	}
+	return err
 }
 
 // ask sends a query that must succeed within the default timeout, and returns the result.

@@ -43,7 +43,9 @@ type tsoClient struct {
 	stop context.CancelCauseFunc
 	// leader is the URL of the PD leader that the current stream leads to. It is empty for the TSO service.
 	leader string
-	closed bool
+	// relayed is set while the current stream goes through a follower.
+	relayed bool
+	closed  bool
 	// alarm is the time of the earliest armed timer, or 0 if no timer is armed. No call expires before earliest.
 	alarm, earliest ports.Instant
 	// listening is the clock for request timeouts; it excludes process pauses.
@@ -255,7 +257,7 @@ func (t *tsoClient) expire(now ports.Instant) []tsoCall {
 // send sends requests for the waiting calls while mustSend reports true. t.mu must be held; it is released while a
 // request is written.
 func (t *tsoClient) send(s *tsoStream) {
-	for s != nil && !s.sending && !s.ended && t.mustSend() {
+	for s != nil && !s.sending && !s.ended && !t.closed && t.mustSend() {
 		calls := t.nextCalls()
 		count := len(calls)
 		now := t.clock.Now()
@@ -282,7 +284,7 @@ func (t *tsoClient) send(s *tsoStream) {
 // batchDue returns the time for which the timer must be set to send the waiting calls, or [ports.Never]. t.mu must be
 // held.
 func (t *tsoClient) batchDue() ports.Instant {
-	if t.stream == nil || t.stream.sending {
+	if t.stream == nil || t.stream.sending || t.stream.ended || t.closed {
 		return ports.Never
 	}
 	return cmp.Or(t.sendAt(), ports.Never)
@@ -335,10 +337,9 @@ func (t *tsoClient) reuse(calls []tsoCall) {
 	}
 }
 
+// close waits for the background goroutine, and fails the remaining calls. It follows awaitRelayed and the cancellation
+// of the client's context.
 func (t *tsoClient) close() {
-	t.mu.Lock()
-	t.closed = true
-	t.mu.Unlock()
 	t.done.Wait()
 	t.failWaiting(clientClosed)
 }
@@ -379,7 +380,7 @@ func (t *tsoClient) run() {
 func (t *tsoClient) hasWaiting() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return len(t.waiting) > 0
+	return len(t.waiting) > 0 && !t.closed
 }
 
 // errNoResponse is the cause with which a stream is cancelled when PD does not respond in time.
@@ -454,6 +455,7 @@ func (t *tsoClient) requeue(s *tsoStream) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.stream, t.stop, t.leader, t.nextRequest = nil, nil, "", 0
+	t.relayed = false
 	if s != nil {
 		s.ended = true
 	}
@@ -479,7 +481,7 @@ func (t *tsoClient) requeue(s *tsoStream) {
 // once without an error.
 func (t *tsoClient) receive(s *tsoStream) (answered bool, err error) {
 	t.mu.Lock()
-	t.leader = s.route.leader
+	t.leader, t.relayed = s.route.leader, s.route.relayed()
 	t.send(s)
 	idle := len(t.requests) == 0
 	// Set the timer to detect a missing response. The timer that is already armed may fire only at the calls' deadlines,
@@ -494,6 +496,7 @@ func (t *tsoClient) receive(s *tsoStream) (answered bool, err error) {
 		t.clock.Arm(check, ports.Tok{}, t)
 	}
 	var done []tsoCall
+	outdated := false
 	for {
 		last, count, err := s.receive()
 		if err != nil {
@@ -518,7 +521,8 @@ func (t *tsoClient) receive(s *tsoStream) (answered bool, err error) {
 		t.mu.Lock()
 		t.sendAndUnlock(ports.Never)
 		done = r.calls
-		if t.service.outdated(s, now) {
+		outdated = outdated || t.service.outdated(s, now)
+		if outdated && t.retire(s) {
 			return answered, errOutdatedStream
 		}
 	}
