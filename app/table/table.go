@@ -76,6 +76,14 @@ func (t *Table[R]) WithCodec(encode func(R) ([]byte, error), decode func([]byte)
 	return &Table[R]{records: t.records, key: t.key, indexes: t.indexes, encode: encode, decode: decodeCopy}
 }
 
+// String returns the table's space, as [tuple.Space.String] does.
+func (t *Table[R]) String() string {
+	if t.isZero() {
+		return tuple.Space{}.String()
+	}
+	return t.records.String()
+}
+
 // Sorted declares an index in which several records can have the same key. Such records follow each other in the order
 // of their own keys, whose elements the index appends to its key.
 //
@@ -104,7 +112,7 @@ func Unique[R any](space tuple.Space, key func(R) []byte) Index[R] {
 //
 // A query returns a record once, at the first of its keys that the query reads.
 func SortedEach[R any](space tuple.Space, keys func(R) [][]byte) Index[R] {
-	return Index[R]{space: space, prefix: space.Key(), name: tableformat.Name(tuple.Format(space.Key())), keys: keys}
+	return Index[R]{space: space, prefix: space.Key(), name: tableformat.Name(space.String()), keys: keys}
 }
 
 // UniqueEach is like [SortedEach], but no two records can have a key in common; see [Unique].
@@ -123,6 +131,9 @@ func (ix Index[R]) Later() Index[R] {
 	ix.later = true
 	return ix
 }
+
+// String returns the index's space, as [tuple.Space.String] does.
+func (ix Index[R]) String() string { return ix.space.String() }
 
 // has reports whether key lies in the index's space, and is not the space's own key. No element begins with 0xff.
 func (ix Index[R]) has(key []byte) bool {

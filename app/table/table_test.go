@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -24,6 +25,12 @@ func TestWrongDeclarationsPanic(t *testing.T) {
 	}
 	require.Panics(t, func() { bare.WithCodec(nil, nil) })
 	require.NotPanics(t, func() { declare(table.Sorted(tuple.New("rec\x00"), key), table.Sorted(tuple.New("re"), key)) })
+}
+
+func TestDeclarationsPrintAsTheirSpaces(t *testing.T) {
+	require.Equal(t, `("rec") ("city")`, fmt.Sprint(declare(byCity), byCity))
+	require.Equal(t, `{("city") 0s 7}`, fmt.Sprint(table.Progress{Index: tuple.Space(cities), Examined: 7}))
+	require.Equal(t, tuple.Space{}.String(), (*table.Table[rec])(nil).String())
 }
 
 func TestStoredFormat(t *testing.T) {

@@ -32,6 +32,9 @@ func (s Space) Key() []byte { return s.key() }
 // Range returns the range of all keys of the space, including [Space.Key].
 func (s Space) Range() ports.KeyRange { return s.keyRange("", top) }
 
+// String returns [Space.Key] as [Format] prints it, such as ("shop", "order").
+func (s Space) String() string { return Format(s.Key()) }
+
 // top is greater than the encoding of every element.
 const top = tuplecodec.Top
 

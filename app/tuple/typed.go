@@ -22,6 +22,9 @@ func (s Of1[A]) With(a A) Space { return with(Space(s), a) }
 // Range returns the range of the keys whose first element is within all bounds. It excludes the space's own key.
 func (s Of1[A]) Range(bounds ...Bound[A]) ports.KeyRange { return boundedRange(Space(s), bounds) }
 
+// String is like [Space.String].
+func (s Of1[A]) String() string { return Space(s).String() }
+
 // Of2 is a [Space] whose keys have two elements after the space's own. Declare one by converting a Space.
 type Of2[A, B Element] Space
 
@@ -42,6 +45,9 @@ func (s Of2[A, B]) With(a A) Of1[B] { return Of1[B](with(Space(s), a)) }
 // Range returns the range of the keys whose first element is within all bounds. It excludes the space's own key.
 func (s Of2[A, B]) Range(bounds ...Bound[A]) ports.KeyRange { return boundedRange(Space(s), bounds) }
 
+// String is like [Space.String].
+func (s Of2[A, B]) String() string { return Space(s).String() }
+
 // Of3 is a [Space] whose keys have three elements after the space's own. Declare one by converting a Space.
 type Of3[A, B, C Element] Space
 
@@ -61,6 +67,9 @@ func (s Of3[A, B, C]) With(a A) Of2[B, C] { return Of2[B, C](with(Space(s), a)) 
 
 // Range returns the range of the keys whose first element is within all bounds. It excludes the space's own key.
 func (s Of3[A, B, C]) Range(bounds ...Bound[A]) ports.KeyRange { return boundedRange(Space(s), bounds) }
+
+// String is like [Space.String].
+func (s Of3[A, B, C]) String() string { return Space(s).String() }
 
 // Of4 is a [Space] whose keys have four elements after the space's own. Declare one by converting a Space.
 type Of4[A, B, C, D Element] Space
@@ -83,3 +92,6 @@ func (s Of4[A, B, C, D]) With(a A) Of3[B, C, D] { return Of3[B, C, D](with(Space
 func (s Of4[A, B, C, D]) Range(bounds ...Bound[A]) ports.KeyRange {
 	return boundedRange(Space(s), bounds)
 }
+
+// String is like [Space.String].
+func (s Of4[A, B, C, D]) String() string { return Space(s).String() }
