@@ -1,0 +1,296 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"encoding/hex"
+	"io"
+	"io/fs"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"runtime/debug"
+	"runtime/pprof"
+	"sort"
+	"strconv"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/dump"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// generated describes pairs with keys of 16 bytes, and values of random hexadecimal digits.
+type generated struct{ count, valueSize int }
+
+var generatedKeys = app.PrefixRange([]byte("key/"))
+
+func appendKey(to []byte, i int) []byte {
+	to = append(to, "key/000000000000"...)
+	for n := len(to) - 1; i > 0; n, i = n-1, i/10 {
+		to[n] += byte(i % 10)
+	}
+	return to
+}
+
+// freeStores is the network of a simulated cluster whose scans return generated pairs, and which discards all writes.
+// Unlike stored pairs, these add next to nothing to the CPU time and the memory of the process.
+type freeStores struct {
+	*sim.WallClient
+	generated
+	// digits is the text from which the values are cut. It is much longer than gzip's window.
+	digits []byte
+}
+
+func (f freeStores) Submit(
+	to ports.Endpoint, hdr *ports.Header, req ports.Request, deadline ports.Instant, tok ports.Tok, sink ports.Sink,
+) {
+	var reply ports.Reply
+	switch req := req.(type) {
+	case *ports.PrewriteRequest:
+		reply = &ports.PrewriteReply{OnePCCommitTS: req.MinCommitTS}
+	case *ports.ScanRequest:
+		reply = f.scan(req)
+	default:
+		f.WallClient.Submit(to, hdr, req, deadline, tok, sink)
+		return
+	}
+	sink.Post(ports.Event{Kind: ports.EventReply, Tok: tok, Now: f.Now(), Reply: reply})
+}
+
+func (f freeStores) scan(req *ports.ScanRequest) *ports.ScanReply {
+	reply, keys := &ports.ScanReply{Pairs: make([]ports.Pair, 0, req.Limit)}, make([]byte, 16*req.Limit)
+	first := sort.Search(f.count, func(i int) bool { return bytes.Compare(appendKey(nil, i), req.Range.Start) >= 0 })
+	for i := first; i < f.count && len(keys) > 0; i, keys = i+1, keys[16:] {
+		if key := appendKey(keys[:0], i); req.Range.Contains(key) {
+			value := f.digits[i*f.valueSize%(len(f.digits)-f.valueSize):][:f.valueSize]
+			reply.Pairs = append(reply.Pairs, ports.Pair{Key: key, Value: value})
+		}
+	}
+	return reply
+}
+
+// withClient calls use with a client of free stores that have the pairs.
+func (g generated) withClient(b *testing.B, use func(*app.Client)) {
+	cluster, err := sim.New(sim.Config{})
+	require.NoError(b, err)
+	wall := sim.NewWall(cluster)
+	f := freeStores{WallClient: wall.Client("benchmark"), generated: g}
+	if g.count > 0 {
+		random := make([]byte, 1_000_000+g.valueSize/2)
+		_, _ = rand.NewChaCha8([32]byte{}).Read(random) // it does not fail
+		f.digits = hex.AppendEncode(nil, random)
+	}
+	db, err := app.New(app.Ports{Network: f, Oracle: f, Placement: f, Timers: f, Close: wall.Close}, app.FastCommits())
+	require.NoError(b, err)
+	use(db)
+	require.NoError(b, db.Close(context.Background()))
+}
+
+// goroutineMeter measures the CPU time of each goroutine that calls sample, from its first call to its last one.
+type goroutineMeter struct {
+	mu sync.Mutex
+	// first has the first sample of each thread, and busiest is the longest time so far.
+	first   map[int]time.Duration
+	busiest time.Duration
+}
+
+// sample locks the goroutine to its thread for the rest of its life.
+func (m *goroutineMeter) sample() {
+	const rusageThread = 1
+	runtime.LockOSThread()
+	thread, now := syscall.Gettid(), cpuTime(rusageThread)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if _, ok := m.first[thread]; !ok {
+		m.first[thread] = now
+	}
+	m.busiest = max(m.busiest, now-m.first[thread])
+}
+
+func cpuTime(who int) time.Duration {
+	var u syscall.Rusage
+	_ = syscall.Getrusage(who, &u) // the arguments are valid
+	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
+}
+
+// meteredDisk samples the goroutines that use a disk. A later base has a goroutine of its own.
+type meteredDisk struct {
+	disk
+	meter *goroutineMeter
+}
+
+func (d meteredDisk) Open(name string) (fs.File, error) {
+	d.meter.sample()
+	return d.disk.Open(name)
+}
+
+// peakMemory returns the greatest resident size of the process in MiB, since the last resetPeakMemory.
+func peakMemory(b *testing.B) float64 {
+	status, err := os.ReadFile("/proc/self/status")
+	require.NoError(b, err)
+	kib, err := strconv.Atoi(string(regexp.MustCompile(`VmHWM:\s*(\d+)`).FindSubmatch(status)[1]))
+	require.NoError(b, err)
+	return float64(kib) / (1 << 10)
+}
+
+func resetPeakMemory(b *testing.B) {
+	debug.FreeOSMemory()
+	require.NoError(b, os.WriteFile("/proc/self/clear_refs", []byte("5"), 0))
+}
+
+// steps holds the files of one size of BenchmarkSteps. Each step creates the files that it needs.
+type steps struct {
+	generated
+	dump, export, folder string
+}
+
+// stepFunc is the measured part of a benchmark.
+type stepFunc func(*testing.B, *goroutineMeter)
+
+// measure runs a step and reports its costs. In a CPU profile, the step's goroutines have the label "step".
+func measure(b *testing.B, run stepFunc) {
+	resetPeakMemory(b)
+	meter := &goroutineMeter{first: map[int]time.Duration{}}
+	b.ResetTimer()
+	before := cpuTime(syscall.RUSAGE_SELF)
+	pprof.Do(b.Context(), pprof.Labels("step", b.Name()), func(context.Context) {
+		for range b.N {
+			meter.sample()
+			run(b, meter)
+			meter.sample()
+		}
+	})
+	total := (cpuTime(syscall.RUSAGE_SELF) - before).Seconds()
+	b.StopTimer()
+	b.ReportMetric(total/float64(b.N), "CPU-s")
+	b.ReportMetric(meter.busiest.Seconds()/total, "serial-share")
+	b.ReportMetric(b.Elapsed().Seconds()/total, "wall/CPU")
+	b.ReportMetric(peakMemory(b), "peak-MiB")
+}
+
+func (s *steps) writeDump(b *testing.B, _ *goroutineMeter) {
+	file, err := os.Create(s.dump)
+	require.NoError(b, err)
+	defer file.Close()
+	s.withClient(b, func(db *app.Client) {
+		report, err := dump.Write(b.Context(), db, file, dump.WriteOptions{Range: generatedKeys, Gzip: true})
+		require.NoError(b, err)
+		require.EqualValues(b, s.count, report.Keys)
+	})
+}
+
+// load loads a file into an empty cluster.
+func (s *steps) load(b *testing.B, path string, opts dump.LoadOptions) {
+	file, err := os.Open(path)
+	require.NoError(b, err)
+	defer file.Close()
+	opts.RegionSize = -1 // within one region, each batch commits in one phase, which free stores can answer
+	generated{}.withClient(b, func(db *app.Client) {
+		report, err := dump.Load(b.Context(), db, file, opts)
+		require.NoError(b, err)
+		require.EqualValues(b, s.count, report.Keys)
+		require.True(b, opts.DryRun || report.Written == report.Keys)
+	})
+}
+
+// takeBase runs a backup until it has published a base.
+func (s *steps) takeBase(b *testing.B, dir string, meter *goroutineMeter) {
+	ctx, stop := context.WithCancel(b.Context())
+	defer stop()
+	work, abort := context.WithCancel(b.Context())
+	defer abort()
+	opts := Options{Range: generatedKeys, Every: time.Hour, DumpEvery: 1, Keep: time.Millisecond}
+	opts.OnProgress = func(p Progress) {
+		if p.Dumps > 0 {
+			stop()
+		}
+	}
+	s.withClient(b, func(db *app.Client) {
+		r := runner{
+			db: db, disk: meteredDisk{newOSDisk(dir), meter}, opts: opts, clock: time.Now,
+			segmentSize: maxSegment, watchBuffer: app.DefaultWatchBuffer, backlogAge: backlogAge,
+		}
+		require.NoError(b, r.run(ctx, work, abort))
+	})
+}
+
+// takeLaterBase includes the comparison with the previous base, and the verification of that base, which precedes the
+// deletion of an expired one.
+func (s *steps) takeLaterBase(b *testing.B, meter *goroutineMeter) {
+	expired := filepath.Join(s.folder, baseAt(1).name()) // it is not read
+	require.NoError(b, os.WriteFile(expired, nil, 0o600))
+	s.takeBase(b, s.folder, meter)
+	require.NoFileExists(b, expired)
+}
+
+func (s *steps) writeExport(b *testing.B, _ *goroutineMeter) {
+	file, err := os.Create(s.export)
+	require.NoError(b, err)
+	defer file.Close()
+	report, err := ExportToFile(b.Context(), os.DirFS(s.folder), file, ExportOptions{Gzip: true})
+	require.NoError(b, err)
+	require.EqualValues(b, s.count, report.Keys)
+	size, err := file.Seek(0, io.SeekEnd)
+	require.NoError(b, err)
+	b.ReportMetric(float64(size)/1e6, "file-MB")
+}
+
+func (s *steps) run(b *testing.B) {
+	add := func(name, needs string, create, run stepFunc) {
+		b.Run(name, func(b *testing.B) {
+			if _, err := os.Stat(needs); create != nil && err != nil {
+				create(b, &goroutineMeter{first: map[int]time.Duration{}})
+			}
+			measure(b, run)
+		})
+	}
+	load := func(opts dump.LoadOptions) stepFunc {
+		return func(b *testing.B, _ *goroutineMeter) { s.load(b, s.dump, opts) }
+	}
+	restore := func(isDryRun bool) stepFunc { // as "tikvx backup restore" does it
+		return func(b *testing.B, m *goroutineMeter) {
+			s.writeExport(b, m)
+			s.load(b, s.export, dump.LoadOptions{Replace: true, DryRun: isDryRun})
+		}
+	}
+	createFolder := func(b *testing.B, m *goroutineMeter) { s.takeBase(b, s.folder, m) }
+	add("dump", "", nil, s.writeDump)
+	add("verify", s.dump, s.writeDump, load(dump.LoadOptions{DryRun: true}))
+	add("load", s.dump, s.writeDump, load(dump.LoadOptions{}))
+	add("first-base", "", nil, func(b *testing.B, m *goroutineMeter) { s.takeBase(b, b.TempDir(), m) })
+	add("export", s.folder, createFolder, s.writeExport)
+	add("restore-plan", s.folder, createFolder, restore(true))
+	add("restore", s.folder, createFolder, restore(false))
+	add("later-base", s.folder, createFolder, s.takeLaterBase)
+}
+
+// BenchmarkSteps measures dumps, loads, bases and restores against stores that cost nothing, and without gRPC. Run it
+// with -benchtime 1x.
+//
+// The serial share is the part of the CPU time that the caller's goroutine takes, or that of a later base. It limits
+// the gain from more cores. The benchmark does not see the share of any other goroutine, so confirm a change with
+// -cpuprofile. The ratio of wall time to CPU time means something only on an idle machine.
+func BenchmarkSteps(b *testing.B) {
+	for _, size := range []struct {
+		name             string
+		total, valueSize int
+	}{{"100MB", 100e6, 100}, {"1GB", 1e9, 100}, {"large-values", 300e6, 3e6}} {
+		b.Run(size.name, func(b *testing.B) {
+			dir := b.TempDir()
+			s := steps{
+				generated: generated{count: size.total / (16 + size.valueSize), valueSize: size.valueSize},
+				dump:      filepath.Join(dir, "dump"), export: filepath.Join(dir, "export"), folder: filepath.Join(dir, "backup"),
+			}
+			s.run(b)
+		})
+	}
+}
