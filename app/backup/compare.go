@@ -19,7 +19,7 @@ func (f *folder) checksumAt(ctx context.Context, at ports.Timestamp, tempDir str
 			return err
 		}
 		defer m.changes.Close()
-		sum = dumpfile.NewChecksum()
+		sum = dumpfile.NewConcurrentChecksum(&f.workers)
 		return f.pairs(ctx, m, func(p *dumpfile.Pair) error {
 			sum.Add(p)
 			return nil

@@ -113,8 +113,9 @@ func (c *copier) verifiedSize(ctx context.Context, e entry) int64 {
 	return size
 }
 
-// hasOwnFraming reports whether a file consists of the gzip streams that a run writes: one of [compress], which in a
-// base may follow that of the first line. The checksum covers only the text, so an intact file can have any size.
+// hasOwnFraming reports whether a file consists of the gzip streams that a run writes. A segment is one stream of
+// [compress]. A base may begin with the stream of its first line, and its rows may be cut into streams of
+// [dumpfile.MemberSize]. The checksum covers only the text, so an intact file can have any size.
 func hasOwnFraming(ctx context.Context, dir fs.FS, e entry) bool {
 	file, err := dir.Open(e.name())
 	if err != nil {
@@ -122,26 +123,39 @@ func hasOwnFraming(ctx context.Context, dir fs.FS, e entry) bool {
 	}
 	defer file.Close()
 	source := bufio.NewReader(file)
-	isAtRows := func() bool {
-		header, _ := source.Peek(len(fastGzipHeader)) // after an error it is too short
-		return string(header) == fastGzipHeader
-	}
-	if e.kind == baseKind && !isAtRows() && !skipHead(source) || !isAtRows() {
+	if e.kind == baseKind && !isAtRows(source) && !skipHead(source) {
 		return false
 	}
-	rows, err := gzip.NewReader(source)
-	if err != nil {
-		return false
+	var rows gzip.Reader
+	for isAtRows(source) && rows.Reset(source) == nil {
+		size, ok := skipStream(ctx, &rows)
+		if !ok || size == 0 {
+			return false
+		}
+		if _, err := source.Peek(1); err != nil || e.kind != baseKind || size != dumpfile.MemberSize {
+			return errors.Is(err, io.EOF)
+		}
 	}
-	rows.Multistream(false)
-	for err == nil && ctx.Err() == nil {
-		_, err = io.CopyN(io.Discard, rows, dumpfile.BlockSize)
+	return false
+}
+
+// isAtRows reports whether the next gzip stream has the header with which a run compresses rows.
+func isAtRows(source *bufio.Reader) bool {
+	header, _ := source.Peek(len(fastGzipHeader)) // after an error it is too short
+	return string(header) == fastGzipHeader
+}
+
+// skipStream reads one gzip stream, and returns the size of its text if it is intact.
+func skipStream(ctx context.Context, stream *gzip.Reader) (size int64, ok bool) {
+	stream.Multistream(false)
+	for ctx.Err() == nil {
+		n, err := io.CopyN(io.Discard, stream, dumpfile.BlockSize)
+		size += n
+		if err != nil {
+			return size, errors.Is(err, io.EOF)
+		}
 	}
-	if !errors.Is(err, io.EOF) {
-		return false
-	}
-	_, err = source.Peek(1)
-	return errors.Is(err, io.EOF)
+	return size, false
 }
 
 // skipHead reads a gzip stream, and reports whether it has one line and a header like that of [encodeHead].

@@ -56,7 +56,9 @@ func (c *copier) put(ctx context.Context, o *Object, content io.Reader, size int
 
 // reader returns a reader of the run's files in dir, without a listing.
 func (r *runner) reader(dir fs.FS) *folder {
-	return &folder{dir: dir, identity: r.identity, inexact: map[entry]app.KeyRange{}}
+	f := &folder{dir: dir, identity: r.identity, inexact: map[entry]app.KeyRange{}}
+	f.workers.Limit = r.parallel()
+	return f
 }
 
 // uploadNote uploads a base's note, with the base's verified size and the recipients. If the folder lacks a valid note,

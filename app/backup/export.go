@@ -205,12 +205,7 @@ func (f *folder) export(
 	}
 	defer m.changes.Close()
 	report.Header = dump.Header{Version: dump.Version, Range: opts.Range, Timestamp: m.at}
-	write := func(w io.Writer) error { return f.writeDump(ctx, m, w, &report) }
-	if opts.Gzip {
-		err = compress(w, write)
-	} else {
-		err = write(w)
-	}
+	err = f.writeDump(ctx, m, w, opts.Gzip, &report)
 	if err == nil && m.at < opts.At && opts.OnEarlier != nil {
 		opts.OnEarlier(m.exact)
 	}
@@ -274,26 +269,36 @@ func (c *compressor) compress(w io.Writer, write func(io.Writer) error) error {
 	return c.z.Close()
 }
 
-func (f *folder) writeDump(ctx context.Context, m *moment, w io.Writer, report *dump.WriteReport) error {
-	text, sum := dumpfile.AppendHeader(nil, (*dumpfile.Header)(&report.Header)), dumpfile.NewChecksum()
+// exportWorkers is the number of pieces of an export that are printed and compressed concurrently.
+const exportWorkers = 8
+
+// writeDump writes the dump of a moment, whose first line is in the report, and completes the report.
+func (f *folder) writeDump(ctx context.Context, m *moment, w io.Writer, compress bool, report *dump.WriteReport) error {
+	workers := &dumpfile.Workers{Limit: exportWorkers}
+	defer workers.Wait()
+	out, sum := dumpfile.NewWriter(w, compress, workers), dumpfile.NewConcurrentChecksum(workers)
+	if _, err := out.Write(dumpfile.AppendHeader(nil, (*dumpfile.Header)(&report.Header))); err != nil {
+		return err
+	}
 	setKeys := func(p *ExportProgress) { p.Keys = report.Keys }
+	unreported := 0
 	err := f.pairs(ctx, m, func(p *dumpfile.Pair) error {
 		sum.Add(p)
 		report.Keys++
 		report.Bytes += int64(p.Size())
-		text = dumpfile.AppendRow(text, p)
-		if len(text) < dumpfile.BlockSize {
-			return nil
+		unreported += p.Size() + dumpfile.PairOverhead
+		if err := out.WriteRow(p); err != nil || unreported < dumpfile.BlockSize {
+			return err
 		}
-		_, err := w.Write(text)
-		text = text[:0]
+		unreported = 0
 		f.meter.update(setKeys)
-		return cmp.Or(err, rangeread.ContextError(ctx, "export"))
+		return rangeread.ContextError(ctx, "export")
 	})
 	if err != nil {
 		return err
 	}
-	if _, err := w.Write(dumpfile.AppendTrailer(text, sum)); err != nil {
+	_, err = out.Write(dumpfile.AppendTrailer(nil, sum))
+	if err := cmp.Or(err, out.Flush()); err != nil {
 		return err
 	}
 	f.meter.update(setKeys)

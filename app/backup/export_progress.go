@@ -18,7 +18,7 @@ type ExportProgress struct {
 	// Downloaded counts the bytes that a [Copy] has fetched. It exceeds the [ExportPlan] if the export turns out to need
 	// further files, for example in place of a damaged one.
 	Downloaded int64
-	// Keys is the number of pairs in the output so far.
+	// Keys is the number of pairs so far. The output lags behind it by a few megabytes, except in the last call.
 	Keys int64
 }
 

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"bytes"
 	"cmp"
-	"compress/gzip"
 	"context"
 	"errors"
 	"io"
@@ -70,8 +69,10 @@ type folder struct {
 	readErr error
 	// meter is nil except during an export.
 	meter *exportMeter
+	// workers inflate, parse and hash a large base. None is running between two reads.
+	workers dumpfile.Workers
 	// unzip and lines are reused for each file.
-	unzip gzip.Reader
+	unzip dumpfile.Unzip
 	lines *bufio.Reader
 }
 
@@ -151,7 +152,8 @@ func (f *folder) read(ctx context.Context, e entry, use func(*fileReader) error)
 	}
 	defer file.Close()
 	r.file.Reader = file
-	if err := f.unzip.Reset(&r.file); err != nil {
+	defer f.workers.Wait()
+	if err := f.unzip.Reset(&r.file, &f.workers); err != nil {
 		return r.defect(err)
 	}
 	if f.lines == nil {
@@ -202,7 +204,8 @@ func (f *folder) readFirstLine(r *fileReader) error {
 			f.unchecked = append(f.unchecked, r.entry)
 		}
 		r.base = dumpfile.SourceFunc(func() (_ dumpfile.Pair, err error) { // most readers need only the first line
-			r.base, err = dumpfile.OpenJSON(io.MultiReader(bytes.NewReader(line), f.lines), h, false, dumpfile.MaxPairSize)
+			text := io.MultiReader(bytes.NewReader(line), f.lines)
+			r.base, err = dumpfile.OpenJSON(text, h, false, dumpfile.MaxPairSize, &f.workers)
 			if err != nil {
 				return dumpfile.Pair{}, err
 			}

@@ -55,7 +55,8 @@ type Options struct {
 	// OnProgress, if not nil, is called once the folder is open, after each published file, and after uploads. Calls do
 	// not overlap, may come from any goroutine, and must return quickly.
 	OnProgress func(Progress)
-	// Parallel is the number of regions that a base reads concurrently, at most 64. The default is 8.
+	// Parallel is the number of regions that a base reads concurrently, at most 64. The default is 8. It also limits the
+	// goroutines that compress a base, and those that inflate or parse one for a check, so a low value spares the host.
 	Parallel int
 }
 

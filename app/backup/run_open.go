@@ -50,7 +50,7 @@ func (r *runner) open(ctx context.Context) (io.Closer, error) {
 
 // checkFolder returns the backup in the folder, or nil if the folder is empty or absent.
 func (r *runner) checkFolder() (*folder, error) {
-	f, err := openFolder(r.disk)
+	f, err := r.openFolder()
 	switch {
 	case r.opts.Existing && (errors.Is(err, ErrNoBackup) || errors.Is(err, fs.ErrNotExist)):
 		return nil, fmt.Errorf("%w: it has no %s, and an existing backup is required", ErrNoBackup, identityName)

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/tikvx/tikvx/app/dump"
+	"github.com/tikvx/tikvx/app/internal/dumpfile"
+	"github.com/tikvx/tikvx/app/internal/rangeread"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -40,7 +42,7 @@ func (r *runner) stageBase(ctx context.Context, at ports.Timestamp) (stagedBase,
 	var report dump.WriteReport
 	var head headWriter
 	size, err := stage(r.disk, baseAt(at).name(), func(file io.Writer) error {
-		return compress(file, func(rows io.Writer) (err error) {
+		return r.compressBase(file, func(rows io.Writer) (err error) {
 			head = headWriter{file: file, rows: rows}
 			report, err = r.dump(ctx, &memberWriter{w: &head, members: `,"job":"` + r.job + `"`}, at)
 			return err
@@ -55,6 +57,20 @@ func (r *runner) stageBase(ctx context.Context, at ports.Timestamp) (stagedBase,
 	}
 	return stagedBase{at: at, checksum: report.Checksum, firstLine: head.line, keys: report.Keys, size: size}, err
 }
+
+// compressBase calls write with a writer that compresses into file, in concurrent gzip members.
+func (r *runner) compressBase(file io.Writer, write func(io.Writer) error) error {
+	workers := &dumpfile.Workers{Limit: r.parallel()}
+	defer workers.Wait()
+	rows := dumpfile.NewWriter(file, true, workers)
+	if err := write(rows); err != nil {
+		return err
+	}
+	return rows.Flush()
+}
+
+// parallel returns [Options].Parallel, or its default.
+func (r *runner) parallel() int { return cmp.Or(r.opts.Parallel, rangeread.DefaultReaders) }
 
 // memberWriter adds members to the first line of a dump.
 type memberWriter struct {

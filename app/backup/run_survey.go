@@ -32,9 +32,18 @@ func (r *runner) checkOwnership() error {
 
 // openOwn lists the folder, unless it is no longer the run's own.
 func (r *runner) openOwn() (*folder, error) {
-	f, err := openFolder(r.disk)
+	f, err := r.openFolder()
 	if lost := r.checkOwnership(); lost != nil {
 		return nil, lost
+	}
+	return f, err
+}
+
+// openFolder lists the folder, for reads within [Options].Parallel.
+func (r *runner) openFolder() (*folder, error) {
+	f, err := openFolder(r.disk)
+	if err == nil {
+		f.workers.Limit = r.parallel()
 	}
 	return f, err
 }

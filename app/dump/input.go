@@ -62,7 +62,7 @@ const maxHeadBytes = 2 << 20
 
 // openInput recognizes the compression and the format of r.
 func openInput(r io.Reader, opts *LoadOptions, rules rulesFunc) (*input, error) {
-	file, err := decompress(r)
+	file, err := decompress(r, opts.workers)
 	if err != nil {
 		return nil, inputError(err)
 	}
@@ -104,7 +104,7 @@ func openInput(r io.Reader, opts *LoadOptions, rules rulesFunc) (*input, error) 
 	if in.header != nil && !dumpfile.IsWhole(in.selected) {
 		maxPair = dumpfile.MaxPairSize // the limits do not apply to pairs that are not loaded
 	}
-	in.src, err = dumpfile.OpenJSON(file, (*dumpfile.Header)(in.header), opts.Edited, maxPair)
+	in.src, err = dumpfile.OpenJSON(file, (*dumpfile.Header)(in.header), opts.Edited, maxPair, opts.workers)
 	if opts.Edited {
 		in.header = nil
 	}
@@ -121,10 +121,13 @@ func firstLine(lines *textfile.Scanner) []byte {
 	return nil
 }
 
-// decompress recognizes gzip by its first two bytes, with which no text begins.
-func decompress(r io.Reader) (io.Reader, error) {
+// decompress recognizes gzip by its first two bytes, with which no text begins. workers is nil for a pipe.
+func decompress(r io.Reader, workers *dumpfile.Workers) (io.Reader, error) {
 	buffered := bufio.NewReaderSize(r, dumpfile.BlockSize)
 	switch magic, err := buffered.Peek(2); {
+	case string(magic) == "\x1f\x8b" && workers != nil:
+		text := new(dumpfile.Unzip)
+		return text, text.Reset(buffered, workers)
 	case string(magic) == "\x1f\x8b":
 		return gzip.NewReader(buffered)
 	case errors.Is(err, io.EOF):

@@ -206,7 +206,7 @@ func TestRowCodecAgreesWithEncodingJSON(t *testing.T) {
 
 // A stream may report its failure only once, and then seem to have ended.
 func TestReadErrorWithinTheFirstBytesIsNotLost(t *testing.T) {
-	_, err := decompress(iotest.TimeoutReader(strings.NewReader("BZ,1\n")))
+	_, err := decompress(iotest.TimeoutReader(strings.NewReader("BZ,1\n")), nil)
 	require.ErrorIs(t, err, iotest.ErrTimeout)
 }
 

@@ -134,6 +134,10 @@ func (l *loader) load(ctx context.Context, r io.Reader) error {
 		return err
 	}
 	rewind := rewinder(r)
+	if rewind != nil {
+		l.opts.workers = new(dumpfile.Workers)
+		defer l.opts.workers.Wait()
+	}
 	r = cancellableReader{ctx, r}
 	in, err := openInput(r, &l.opts, l.rulesOf)
 	if err != nil {

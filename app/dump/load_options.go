@@ -70,6 +70,8 @@ type LoadOptions struct {
 
 	// runSize and chunkSize replace [dumpfile.DefaultRunSize] and defaultChunkSize in tests.
 	runSize, chunkSize int
+	// workers inflate and parse a file. They are nil for a pipe, whose rows must not wait for later ones.
+	workers *dumpfile.Workers
 }
 
 func (o *LoadOptions) check() error {

@@ -3,7 +3,6 @@ package dump
 import (
 	"bytes"
 	"cmp"
-	"compress/gzip"
 	"context"
 	"fmt"
 	"slices"
@@ -106,20 +105,12 @@ func (d *dumper) encode(p *page) {
 	p.output = d.compress(text)
 }
 
-// compress returns text as a gzip member if the options ask for it. A gzip file is a sequence of members (RFC 1952),
-// so pages can be compressed concurrently.
+// compress returns text as a gzip member if the options ask for it.
 func (d *dumper) compress(text []byte) []byte {
 	if !d.opts.Gzip {
 		return text
 	}
-	z, ok := d.compressors.Get().(*gzip.Writer)
-	if !ok {
-		z, _ = gzip.NewWriterLevel(nil, gzip.BestSpeed) // the level is valid
-	}
-	defer d.compressors.Put(z)
 	var member bytes.Buffer
-	z.Reset(&member)
-	_, _ = z.Write(text) // writes to a bytes.Buffer do not fail
-	_ = z.Close()
+	dumpfile.CompressMember(&member, text, &d.compressors)
 	return member.Bytes()
 }

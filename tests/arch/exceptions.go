@@ -31,6 +31,7 @@ var exceptions = []exception{
 	{"app/drive/admission.go", "goroutine in spawn:", notSimulated},
 	{"app/record/log.go", "goroutine in Add:", noCalls},
 	{"app/internal/rangeread/regions.go", "goroutine in Pages:", noCalls},
+	{"app/internal/dumpfile/workers.go", "goroutine in start:", noCalls},
 	{"app/dump/write_rows.go", "goroutine in writeRows:", noCalls},
 	{"app/dump/write_rows.go", "goroutine in encodePages:", noCalls},
 	{"app/backup/copy_download.go", "goroutine in inParallel:", noCalls},

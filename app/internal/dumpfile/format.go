@@ -2,13 +2,9 @@ package dumpfile
 
 import (
 	"bytes"
-	"crypto/sha256"
-	"encoding/binary"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"hash"
 	"math"
 	"strconv"
 	"time"
@@ -129,49 +125,6 @@ func IsWhole(r app.KeyRange) bool { return len(r.Start) == 0 && len(r.End) == 0 
 func Covers(outer, inner app.KeyRange) bool {
 	return bytes.Compare(outer.Start, inner.Start) <= 0 &&
 		(len(outer.End) == 0 || len(inner.End) > 0 && bytes.Compare(inner.End, outer.End) <= 0)
-}
-
-// Checksum counts and hashes a sequence of pairs. It covers the bytes of keys and values and the times of expiry, so it
-// does not depend on escapes, text encoding, line endings or compression.
-type Checksum struct {
-	Count int64
-	hash  hash.Hash
-	// pending holds bytes that are not hashed yet. Hashing is faster in large pieces.
-	pending []byte
-}
-
-// hashPiece is the number of bytes that are collected before they are hashed. Larger values are hashed directly.
-const hashPiece = 8 << 10
-
-// NewChecksum returns the checksum of no pairs.
-func NewChecksum() *Checksum { return &Checksum{hash: sha256.New()} }
-
-// Add counts and hashes the next pair.
-func (c *Checksum) Add(p *Pair) {
-	c.Count++
-	c.pending = append(binary.BigEndian.AppendUint32(c.pending, uint32(len(p.Key))), p.Key...)
-	c.pending = binary.BigEndian.AppendUint32(c.pending, uint32(len(p.Value)))
-	if len(p.Value) < hashPiece {
-		c.pending = append(c.pending, p.Value...)
-	} else {
-		c.flush()
-		c.hash.Write(p.Value)
-	}
-	c.pending = binary.BigEndian.AppendUint64(c.pending, uint64(p.Expires))
-	if len(c.pending) >= hashPiece {
-		c.flush()
-	}
-}
-
-func (c *Checksum) flush() {
-	c.hash.Write(c.pending)
-	c.pending = c.pending[:0]
-}
-
-// Text returns the checksum in the form that it has in the last line of a dump.
-func (c *Checksum) Text() string {
-	c.flush()
-	return "sha256:" + hex.EncodeToString(c.hash.Sum(nil))
 }
 
 // AppendTrailer appends the last line of a dump.

@@ -23,18 +23,28 @@ type jsonSource struct {
 	last []byte
 	// ended is set once the last line of a dump is read.
 	ended bool
+	// blocks is nil unless text reads from it. records has the next pairs, if they come from a parsed block.
+	blocks  *readAhead[blockRows]
+	records []byte
 }
 
 // OpenJSON returns a source of pairs that have at most maxPair bytes. header is the first line of file, or nil. With
-// edited, the count and checksum of a dump are not verified.
-func OpenJSON(file io.Reader, header *Header, edited bool, maxPair int) (Source, error) {
-	s := &jsonSource{text: bufio.NewReaderSize(textfile.NewReader(file), BlockSize), line: 1, maxPair: maxPair}
+// edited, the count and checksum of a dump are not verified. Unless workers is nil, the source reads far ahead, which
+// would delay the rows of a pipe, and parses them concurrently.
+func OpenJSON(file io.Reader, header *Header, edited bool, maxPair int, workers *Workers) (Source, error) {
+	s, text := &jsonSource{line: 1, maxPair: maxPair}, textfile.NewReader(file)
+	if workers != nil {
+		s.blocks = new(readAhead[blockRows])
+		s.blocks.reset(text, blockFraming(maxPair), workers)
+		text = s.blocks
+	}
+	s.text = bufio.NewReaderSize(text, BlockSize)
 	if header == nil {
 		return s, nil
 	}
 	s.header = header
 	if !edited {
-		s.sum = NewChecksum()
+		s.sum = NewConcurrentChecksum(workers)
 	}
 	if err := s.skipBlank(); err != nil {
 		return nil, err
@@ -102,7 +112,45 @@ func (s *jsonSource) readFast() (Pair, bool) {
 	return p, true
 }
 
-func (s *jsonSource) Next() (Pair, error) {
+func (s *jsonSource) Next() (p Pair, _ error) {
+	if len(s.records) == 0 && !s.takeBlock() {
+		return s.readLine()
+	}
+	s.line++
+	p.Line = s.line
+	s.records = cutRecord(&p, s.records)
+	return p, nil
+}
+
+// takeBlock sets s.records if the current line is the last before a block that has no defect. The newline of the
+// current line stays buffered, and stands for that of the block's last line.
+func (s *jsonSource) takeBlock() bool {
+	if s.blocks == nil || s.text.Buffered() != 1 {
+		return false
+	}
+	if end, _ := s.text.Peek(1); end[0] != '\n' {
+		return false
+	}
+	block := s.blocks.peek()
+	if block == nil || s.sum != nil && !s.continuesDump(&block.state) {
+		return false
+	}
+	s.records = s.blocks.pop().decoded
+	if s.sum != nil {
+		s.last = append(s.last[:0], block.state.last...)
+		s.sum.addRecords(s.records, block.state.count)
+	}
+	return true
+}
+
+// continuesDump reports whether the keys of a block ascend from the previous key, within the dump's range.
+func (s *jsonSource) continuesDump(rows *blockRows) bool {
+	return rows.ascend && bytes.Compare(rows.first, s.last) > 0 &&
+		s.header.Range.Contains(rows.first) && s.header.Range.Contains(rows.last)
+}
+
+// readLine is the serial parser. It reads the next pair from s.text.
+func (s *jsonSource) readLine() (Pair, error) {
 	switch err := s.skipBlank(); {
 	case errors.Is(err, io.EOF) && s.header != nil && !s.ended:
 		return Pair{}, &LineError{Err: ErrIncomplete}
