@@ -23,6 +23,8 @@ type scanSettings struct {
 	hasPageSize, sampled bool
 	// longPages is set by [Access.LongPages], and exactPages by [Access.ExactPageSize].
 	longPages, exactPages bool
+	// frozen is set for a scan of a reader from [Access.FreezeWrites].
+	frozen *frozenReader
 }
 
 // Range restricts a scan to the keys in [start, end). An empty start means no lower bound, and an empty end no upper

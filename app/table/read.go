@@ -2,11 +2,9 @@ package table
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/base64"
 	"fmt"
-	"iter"
 	"math"
 	"slices"
 
@@ -124,15 +122,32 @@ type Query struct {
 //
 // The cursor is safe in a URL, and does not expire. It is not secret: it contains the whole key of the page's last
 // record or entry. If pages are read from different snapshots, a record whose key changes can appear twice or never.
+// The same holds if a transaction changes the key between its pages; [Table.Scan] hides such writes.
 func (t *Table[R]) Page(ctx context.Context, r app.Reader, q Query) (records []R, next string, err error) {
 	if err := t.checkCall(ctx, "reader", r == nil); err != nil {
 		return nil, "", err
 	}
+	return t.page(ctx, &pager{reader: r, source: r}, q)
+}
+
+// pager holds the state of the pages of one call.
+type pager struct {
+	// reader is the caller's reader. The pages are read from source.
+	reader, source app.Reader
+	// found are the pairs of the last page.
+	found []app.KV
+	// finished has the keys of records whose further entries are ignored.
+	finished map[string]bool
+}
+
+// page implements [Table.Page].
+func (t *Table[R]) page(ctx context.Context, p *pager, q Query) (records []R, next string, err error) {
 	ix, opts, err := t.plan(q)
 	if err != nil {
 		return nil, "", err
 	}
-	found, err := collect(ctx, r, opts...)
+	// One more pair shows whether another page follows.
+	found, err := collect(ctx, p.source, append(opts, app.Limit(min(q.Limit, math.MaxInt-1)+1))...)
 	if err != nil {
 		return nil, "", err
 	}
@@ -140,19 +155,20 @@ func (t *Table[R]) Page(ctx context.Context, r app.Reader, q Query) (records []R
 		found = found[:q.Limit]
 		next = base64.RawURLEncoding.EncodeToString(found[q.Limit-1].Key)
 	}
+	p.found = slices.DeleteFunc(found, func(entry app.KV) bool { return p.finished[string(entry.Value)] })
 	var targets app.Pairs
 	if t.isSecondary(ix) {
-		if targets, err = t.readReady(ctx, r, t.targets(found...), ix); err != nil {
+		if targets, err = t.readReady(ctx, p.source, t.targets(p.found...), ix); err != nil {
 			return nil, "", err
 		}
 	}
-	records = make([]R, 0, len(found))
+	records = make([]R, 0, len(p.found))
 	seen := map[string]entrySet{} // the records with several entries, whose keys are computed once
-	for _, kv := range found {
+	for _, kv := range p.found {
 		if t.isSecondary(ix) && seen[string(kv.Value)].has(kv.Key) {
 			continue
 		}
-		record, entries, err := t.follow(r, ix, kv, targets)
+		record, entries, err := t.follow(p.reader, ix, kv, targets)
 		if err != nil {
 			return nil, "", err
 		}
@@ -174,38 +190,6 @@ func (q Query) precedes(a, b []byte) bool {
 	return q.Range.Contains(a) && bytes.Compare(a, b) < 0
 }
 
-// scanPage is the largest page that Scan reads. With the pair that a page reads ahead, it fills one request of a scan.
-const scanPage = 255
-
-// Scan returns a sequence of the records of a query. It reads page by page as the loop advances, and can fail like
-// [Table.Page]. An error is the last item of the sequence.
-//
-// In a transaction, only later pages show the writes of the loop's body. A record can therefore appear again if the
-// body moves it ahead in the range, or removes the one of its keys at which it was found.
-func (t *Table[R]) Scan(ctx context.Context, r app.Reader, q Query) iter.Seq2[R, error] {
-	return func(yield func(R, error) bool) {
-		page, left := q, cmp.Or(q.Limit, math.MaxInt)
-		page.Limit = min(left, scanPage)
-		for {
-			records, next, err := t.Page(ctx, r, page)
-			if err != nil {
-				yield(*new(R), err)
-				return
-			}
-			for _, record := range records {
-				left--
-				if !yield(record, nil) || left == 0 {
-					return
-				}
-			}
-			if next == "" {
-				return
-			}
-			page.Cursor, page.Limit = next, scanPage // a small limit would be slow among the keys of one record
-		}
-	}
-}
-
 // indexOf returns the index whose space has the key, or else the primary index.
 func (t *Table[R]) indexOf(key []byte) Index[R] {
 	for _, ix := range t.indexes {
@@ -218,8 +202,8 @@ func (t *Table[R]) indexOf(key []byte) Index[R] {
 
 func (t *Table[R]) isSecondary(ix Index[R]) bool { return ix.name != t.records.name }
 
-// plan returns the index that a query selects, which can be the primary index, and the options of its scan. The scan
-// reads one pair more than the page has, which shows whether another page follows.
+// plan returns the index that a query selects, which can be the primary index, and the options of its scan,
+// without a limit.
 func (t *Table[R]) plan(q Query) (Index[R], []app.ScanOption, error) {
 	ix := t.indexOf(q.Range.Start)
 	all := ix.space.Range()
@@ -232,7 +216,7 @@ func (t *Table[R]) plan(q Query) (Index[R], []app.ScanOption, error) {
 	case q.Cursor != "" && (err != nil || !ix.has(cursor) || len(cursor) > math.MaxUint16):
 		return ix, nil, fmt.Errorf("%w: it does not come from a page of %s", ErrCursor, ix.name)
 	}
-	opts := []app.ScanOption{app.Within(q.Range), app.After(ix.prefix), app.Limit(min(q.Limit, math.MaxInt-1) + 1)}
+	opts := []app.ScanOption{app.Within(q.Range), app.After(ix.prefix)}
 	if q.Reverse {
 		return ix, append(opts, app.Reverse(), app.Before(cursor)), nil
 	}

@@ -35,6 +35,18 @@ func (v *View) Has(key []byte) bool {
 	return c.Valid() && bytes.Equal(c.Key(), key)
 }
 
+// Get is like [Buffer.Get].
+func (v *View) Get(key []byte) ([]byte, State) {
+	switch c := v.Ascend(ports.KeyRange{Start: key}); {
+	case !c.Valid() || !bytes.Equal(c.Key(), key):
+		return nil, Absent
+	case c.Deleted():
+		return nil, Deleted
+	default:
+		return c.Value(), Present
+	}
+}
+
 // Ascend returns a cursor at the first entry of the range, for ascending keys.
 func (v *View) Ascend(rng ports.KeyRange) (c Cursor) {
 	c.arena = v.arena
