@@ -68,3 +68,26 @@ func TestOneStallDoesNotAbortAPushedCommit(t *testing.T) {
 		require.Equal(t, commitFetching, r.c.state, "round %d", stalled)
 	}
 }
+
+// Each round takes 100 ms, and the deadline is 10 s after the start. The durations include those near a third of the
+// deadline, with which the time for a second run ends between two rounds.
+func TestStarvedCommitRestartsWhileASecondRunFits(t *testing.T) {
+	const round, limit = 100 * time.Millisecond, 10 * time.Second
+	for work := 3 * time.Second; work <= 4600*time.Millisecond; work += 20 * time.Millisecond {
+		p := params(view(t, "put a 1"))
+		p.Restartable, p.Deadline = true, p.Began.Add(limit)
+		r := newCommitRunner(p)
+		r.Play("start")
+		r.Play("prewritten #1")
+		r.Play(fmt.Sprint("advance ", work))
+		elapsed := work
+		for i := 0; r.c.state == commitFetching; i++ {
+			r.Play(fmt.Sprintf("present #%d T%d", 3+2*i, 1010+20*i))
+			r.Play(fmt.Sprint("advance ", round))
+			r.Play(fmt.Sprintf("committed #%d expired a T%d", 4+2*i, 1020+20*i))
+			elapsed += round
+		}
+		require.True(t, r.c.Outcome().Starved, work)
+		require.Greater(t, limit-elapsed, work+round, work)
+	}
+}

@@ -182,7 +182,8 @@ func TestUpdateRestartsOnlyIfThatIsWorthIt(t *testing.T) {
 		"four pushes":            {0, time.Minute, 4, 2},
 		"cheaper than the run":   {time.Second, time.Minute, 10, 1},
 		"as costly as the run":   {time.Second, time.Minute, 13, 2},
-		"no time for a next run": {time.Second, 3 * time.Second, 13, 1},
+		"no time for a next run": {time.Second, 2500 * time.Millisecond, 10, 1},
+		"no time to wait longer": {time.Second, 3 * time.Second, 13, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			run(t, sim.Config{}, func(w *simtest.World, db *app.Client) {
