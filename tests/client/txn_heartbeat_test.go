@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -164,4 +166,56 @@ func TestCrashedClientsBlockOthersBriefly(t *testing.T) {
 			require.Greater(t, longest, time.Second, "no lock was left")
 		})
 	}
+}
+
+// The waiter gets the key after two seconds, which is over half of a TTL.
+func TestLockThatIsWonAfterALongWaitGetsHeartbeatsWhenTheyAreDue(t *testing.T) {
+	t.Parallel()
+	for held, wanted := range map[time.Duration]bool{50 * time.Millisecond: false, 10 * time.Second: true} {
+		run(t, sim.Config{}, func(w *simtest.World, db *app.Client) {
+			ctx, beats := w.Context(), atomic.Int32{}
+			w.Intercept(ports.VerbTxnHeartBeat, func(x *sim.Exchange) {
+				if x.Client == "waiter" {
+					beats.Add(1)
+				}
+			})
+			holder := beginWith(w, db, app.Pessimistic())
+			w.NoErr(errorOf(holder.Lock(ctx, keyList("k"))))
+			w.Go("holder", func(ctx context.Context) error {
+				time.Sleep(2 * time.Second)
+				return holder.Rollback(ctx)
+			})
+			waiter := beginWith(w, w.Client("waiter"), app.Pessimistic())
+			w.NoErr(errorOf(waiter.Lock(ctx, keyList("k"))))
+			time.Sleep(held)
+			requireLocked(w, db, "k")
+			w.NoErr(putPairs(waiter, "k=1"))
+			w.NoErr(errorOf(waiter.Commit(ctx)))
+			require.Equal(w, wanted, beats.Load() > 0)
+			w.Wait()
+		})
+	}
+}
+
+// The first request writes the lock, and its response is lost. The repeated request does not extend the TTL.
+func TestLockWhoseResponseWasLostGetsAHeartbeatInTime(t *testing.T) {
+	t.Parallel()
+	run(t, sim.Config{}, func(w *simtest.World, db *app.Client) {
+		w.Script("lose-reply client=owner verb=PessimisticLock times=1")
+		tx, began := beginWith(w, w.Client("owner"), app.Pessimistic()), time.Now()
+		w.NoErr(errorOf(tx.Lock(w.Context(), keyList("k"))))
+		require.Greater(w, time.Since(began), 1500*time.Millisecond)
+		for range 40 {
+			time.Sleep(100 * time.Millisecond)
+			requireLocked(w, db, "k")
+		}
+		w.NoErr(tx.Rollback(w.Context()))
+	})
+}
+
+// requireLocked requires that another transaction cannot lock the key.
+func requireLocked(w *simtest.World, db *app.Client, key string) {
+	tx := beginWith(w, db, app.Pessimistic())
+	require.ErrorIs(w, errorOf(tx.Lock(w.Context(), keyList(key), app.NoWait())), app.ErrLocked)
+	w.NoErr(tx.Rollback(w.Context()))
 }
