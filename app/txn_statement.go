@@ -100,15 +100,15 @@ func (s *statement) begin(ctx context.Context) error {
 	return nil
 }
 
-// runSession runs one call of the session. It returns the error of a failed action, or [ErrFinished] if the transaction
-// has finished.
+// runSession runs one call of the session. It returns the error of a failed action, [ErrFinished] if the transaction
+// has finished, or [ErrTxnTooOld] if its locks may have expired.
 func (s *statement) runSession(
 	ctx context.Context, begin func(*pessimistic.Session) pessimistic.Action,
 ) (pessimistic.Verdict, error) {
 	call := s.txn.newLockCall(ctx, s.op, s.deadline, &lockSettings{})
 	done := call.run(begin)
-	if done.Verdict == pessimistic.Ended {
-		return done.Verdict, newError(s.op, ErrFinished, "", "")
+	if done.Verdict == pessimistic.Ended || done.Verdict == pessimistic.TooOld {
+		return done.Verdict, call.errorOf(&pessimistic.End{Verdict: done.Verdict})
 	}
 	return done.Verdict, call.err
 }

@@ -3,11 +3,9 @@ package app
 import (
 	"bytes"
 	"errors"
-	"time"
 
 	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/core/pessimistic"
-	"github.com/tikvx/tikvx/core/txn"
 )
 
 // tableWrites is what package table has declared about a transaction's writes. It is accessed only inside the
@@ -60,18 +58,6 @@ func (t *Txn) checkTableLocks(op string, moves func(key []byte) bool) error {
 		}
 	}
 	return nil
-}
-
-// CheckWithin fails with [ErrTxnTooOld] if the transaction reads at a timestamp beyond its [CommitWithin]. Its locks
-// may then have expired, so that its reads mix its own writes with those of a rival. Later calls fail too.
-func (Access) CheckWithin(t *Txn) error {
-	readTS := withSession(&t.locks, (*pessimistic.Session).ReadTS)
-	late := txn.CheckWithin(t.startTS, time.Duration(t.locks.within.Load()), readTS)
-	if late == nil {
-		return nil
-	}
-	t.locks.lost.CompareAndSwap(nil, late)
-	return t.checkCommittable("table")
 }
 
 // ExplainDuplicates sets the text of each [ErrKeyExists] that a store reports for a key of the transaction with the

@@ -84,11 +84,6 @@ func (ix Index[R]) mismatch(r app.Reader, entry []byte) error {
 		e.Key = bytes.Clone(entry)
 		return e
 	}
-	if tx, ok := r.(*app.Txn); ok && tx.Len() > 0 {
-		if err := (app.Access{}).CheckWithin(tx); err != nil {
-			return err
-		}
-	}
 	e := newError(app.ErrAssertion, entry,
 		"corrupt data: the index %s does not match the records; call Build with Repair", ix.name)
 	e.Err = ErrCorrupt

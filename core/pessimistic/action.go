@@ -76,8 +76,8 @@ func (k Kind) String() string {
 // Result is the result of an [Action].
 type Result struct {
 	// Failed is set if GetTS, a read, Acquire or AwaitCleanup has failed; the driver keeps the error. Conflict is set if
-	// Acquire has failed with a write conflict.
-	Failed, Conflict bool
+	// Acquire has failed with a write conflict, and KeyExists if it has failed because an inserted key has a value.
+	Failed, Conflict, KeyExists bool
 	// TS is the result of GetTS, or the last for_update_ts of Acquire, even if that has failed.
 	TS ports.Timestamp
 	// Versions are the values that a read has found, in key order. Absent keys are omitted.
@@ -118,7 +118,8 @@ func ReleaseResult(m *txn.Release) Cleanup {
 func AcquireResult(m *txn.Acquire) Result {
 	f := m.Failure()
 	return Result{
-		Failed: f.Failed(), Conflict: f.Code == sm.FailConflict, TS: m.ForUpdateTS(), Found: m.Found(), Ended: m.Ended(),
+		Failed: f.Failed(), Conflict: f.Code == sm.FailConflict, KeyExists: f.Code == sm.FailKeyExists,
+		TS: m.ForUpdateTS(), Found: m.Found(), Ended: m.Ended(),
 		Cleanup: Cleanup{
 			Locked: m.MayHaveLocked(), Orphans: m.Unanswered() || m.Trouble() != nil, LateRelease: m.LateRelease(),
 		},
@@ -159,13 +160,16 @@ const (
 	// a newer version that differs. Repeating the statement does not help, because the statement would read the entry
 	// again.
 	StaleEntry
+	// TooOld means that the transaction has outlived its [Session.Limit], so that its locks may have expired (rule 15).
+	// Only a new transaction can succeed.
+	TooOld
 )
 
 // String implements [fmt.Stringer].
 func (v Verdict) String() string {
 	names := [...]string{
 		OK: "ok", Failed: "failed", Conflict: "conflict", Rerun: "rerun", KeyExists: "key exists", Misuse: "misuse",
-		Ended: "ended", StaleEntry: "stale entry",
+		Ended: "ended", StaleEntry: "stale entry", TooOld: "too old",
 	}
 	if int(v) < len(names) {
 		return names[v]

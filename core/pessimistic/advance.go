@@ -17,6 +17,9 @@ func (s *Session) advanceReadTS() (Action, bool) {
 	if c.ts == 0 {
 		return Action{Kind: GetTS}, true
 	}
+	if s.failIfLocksExpire() {
+		return Action{}, false
+	}
 	s.setReadTS(c.ts)
 	s.hasRead, s.statementReads, c.stage = false, nil, finishing
 	s.advancedTS = c.ts

@@ -3,6 +3,7 @@ package pessimistic
 import (
 	"bytes"
 	"slices"
+	"time"
 
 	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/core/txn"
@@ -39,6 +40,9 @@ type Session struct {
 	// issuedTS is the highest timestamp that PD is known to have issued. A forced lock may have a higher for_update_ts, at
 	// which no store may read yet.
 	issuedTS ports.Timestamp
+	// within is the limit of [Session.Limit], or 0. outlived is set once PD is known to have passed that limit.
+	within   time.Duration
+	outlived bool
 	// hasRead is set once the transaction has read at readTS. During a statement it refers to the current run.
 	hasRead bool
 	// entries holds the reads that the omitted entries of the write buffer imply.

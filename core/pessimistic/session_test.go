@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
@@ -227,7 +228,12 @@ func TestSessionLeavesNoLock(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		d := &driver{t: t, session: new(Session), clock: 10, held: map[string]bool{}, cleanups: map[int][][]byte{}}
 		d.session.Init(Config{StartTS: d.clock, LockWrites: d.chance("all"), DeferUniqueness: d.chance("deferred")})
+		limitAt := rapid.IntRange(1, 30).Draw(t, "steps after the limit")
 		for n := rapid.IntRange(0, 12).Draw(t, "steps"); n > 0 && !d.ended; n-- {
+			if n == limitAt {
+				d.session.Limit(time.Millisecond, 0)
+				d.clock += 2 << ports.LogicalBits
+			}
 			d.step()
 			require.Equal(t, len(d.held) > 0, d.heartbeat)
 		}

@@ -79,6 +79,9 @@ func (s *Session) beginRun() (Action, bool) {
 	if c.ts == 0 {
 		return Action{Kind: GetTS}, true
 	}
+	if c.ts > s.readTS && s.failIfLocksExpire() {
+		return Action{}, false
+	}
 	if c.stage == beginning {
 		*st = statement{running: true, hadRead: s.hasRead, readTS: s.readTS, versions: s.locks.versions.Savepoint()}
 	} else {

@@ -27,13 +27,16 @@ func (t *commonParams) tooLate() sm.Failure {
 	}
 }
 
-// CheckWithin returns the failure of a transaction that can no longer meet [Params].Within because PD has issued the
-// timestamp current. Otherwise it returns nil.
-func CheckWithin(startTS ports.Timestamp, within time.Duration, current ports.Timestamp) *sm.Failure {
+// Outlived reports whether a transaction can no longer meet [Params].Within because PD has issued the timestamp
+// current.
+func Outlived(startTS ports.Timestamp, within time.Duration, current ports.Timestamp) bool {
 	t := commonParams{startTS: startTS, within: within}
-	if current <= t.latestCommitTS() {
-		return nil
-	}
+	return current > t.latestCommitTS()
+}
+
+// TooLate returns the failure of a transaction that has [Outlived] its limit.
+func TooLate(within time.Duration) *sm.Failure {
+	t := commonParams{within: within}
 	f := t.tooLate()
 	return &f
 }

@@ -40,7 +40,8 @@ func TestLocksExpireAfterCommitWithin(t *testing.T) {
 				w.NoErr(errors.Join(writer.Configure(tc.later), reader.Configure(tc.later)))
 				require.InDelta(w, 42, timeToOverwrite(w, db).Seconds(), 12)
 
-				w.NoErr(errors.Join(errorOf(reader.Exists(ctx, b("c"))), errorOf(reader.Lock(ctx, keyList("c")))))
+				w.NoErr(errorOf(reader.Exists(ctx, b("c"))))
+				require.ErrorIs(w, errorOf(reader.Lock(ctx, keyList("c"))), app.ErrTxnTooOld)
 				w.NoErr(reader.Rollback(ctx))
 				_, err := writer.Commit(ctx)
 				require.ErrorIs(w, err, app.ErrTxnTooOld)
@@ -177,4 +178,89 @@ func TestUpdateStopsAfterThreeSlowAttempts(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The function locks "a", and is slow once. Another client then changes both "a" and "z", and creates "new".
+func TestUpdateRetriesInsteadOfReadingBesideAnExpiredLock(t *testing.T) {
+	t.Parallel()
+	type step = func(context.Context, *app.Txn) error
+	lock := func(key string, opts ...app.LockOption) step {
+		return func(ctx context.Context, tx *app.Txn) error { return errorOf(tx.Lock(ctx, keyList(key), opts...)) }
+	}
+	for name, next := range map[string]step{
+		"newest version": lock("z", app.ReturnValues()),
+		"shared":         lock("z", app.Shared()),
+		"only if exists": lock("new", app.OnlyIfExists()),
+		"same key":       lock("a", app.ReturnValues()),
+		"advance":        func(ctx context.Context, tx *app.Txn) error { return errorOf(tx.Advance(ctx)) },
+		"statement": func(ctx context.Context, tx *app.Txn) error {
+			return tx.Statement(ctx, func(ctx context.Context) error { return lock("z")(ctx, tx) })
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, sim.Config{}, func(w *simtest.World, db *app.Client) {
+				runs := 0
+				w.NoErr(db.Update(w.Context(), func(ctx context.Context, tx *app.Txn) error {
+					runs++
+					w.NoErr(lock("a")(ctx, tx))
+					if runs > 1 {
+						return next(ctx, tx)
+					}
+					time.Sleep(15 * time.Second)
+					w.NoErr(w.Client("rival").Update(ctx, func(_ context.Context, tx *app.Txn) error {
+						return putPairs(tx, "a=70", "z=30", "new=1")
+					}))
+					err := next(ctx, tx)
+					require.ErrorIs(w, err, app.ErrTxnTooOld)
+					require.ErrorContains(w, err, "within 2s")
+					return err
+				}, app.Pessimistic(), app.CommitWithin(2*time.Second)))
+				require.Equal(w, 2, runs)
+			})
+		})
+	}
+}
+
+// The transaction has locked "a", and waits for "z" until the lock on "a" has expired and the holder has written "z".
+func TestLockCallFailsIfItOutlivesCommitWithin(t *testing.T) {
+	t.Parallel()
+	for name, tc := range map[string]struct {
+		first, second []string
+		inserts       bool
+	}{
+		"two calls":    {[]string{"a"}, []string{"z"}, false},
+		"one call":     {nil, []string{"a", "z"}, false},
+		"inserted key": {[]string{"a"}, []string{"z"}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, sim.Config{Splits: keyList("m")}, func(w *simtest.World, db *app.Client) {
+				ctx, holder := w.Context(), beginWith(w, w.Client("rival"), app.Pessimistic())
+				w.NoErr(errorOf(holder.Lock(ctx, keyList("z"))))
+				w.Go("holder", func(ctx context.Context) error {
+					time.Sleep(15 * time.Second)
+					return errors.Join(putPairs(holder, "z=30"), errorOf(holder.Commit(ctx)))
+				})
+				tx := beginWith(w, db, app.Pessimistic(), app.CommitWithin(2*time.Second))
+				if tc.inserts {
+					w.NoErr(tx.Insert(b("z"), b("1")))
+				}
+				w.NoErr(errorOf(tx.BatchGetForUpdate(ctx, keyList(tc.first...))))
+				require.ErrorIs(w, errorOf(tx.BatchGetForUpdate(ctx, keyList(tc.second...))), app.ErrTxnTooOld)
+				w.NoErr(tx.Rollback(ctx))
+				w.Wait()
+			})
+		})
+	}
+}
+
+func TestTransactionWithoutLocksCanContinueAfterCommitWithin(t *testing.T) {
+	t.Parallel()
+	run(t, sim.Config{}, func(w *simtest.World, db *app.Client) {
+		ctx, tx := w.Context(), beginWith(w, db, app.Pessimistic(), app.CommitWithin(2*time.Second))
+		time.Sleep(15 * time.Second)
+		w.NoErr(errorOf(tx.Advance(ctx)))
+		w.NoErr(errorOf(tx.Lock(ctx, keyList("a"))))
+		w.NoErr(errorOf(tx.Lock(ctx, nil)))
+		w.NoErr(tx.Rollback(ctx))
+	})
 }

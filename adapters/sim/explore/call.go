@@ -25,6 +25,9 @@ func (t *transition) begin(start ports.Timestamp) {
 	if c.program.Pessimistic {
 		c.session, t.ownsSession = &pessimistic.Session{}, true
 		c.session.Init(pessimistic.Config{StartTS: start, Serializable: c.program.Serializable})
+		if c.program.CommitWithin {
+			c.session.Limit(commitWithin, 0)
+		}
 	} else {
 		c.history.snapshot = start
 	}
