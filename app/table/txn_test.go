@@ -121,7 +121,7 @@ func TestLockAtFailsAfterAnUnlockedWrite(t *testing.T) {
 	})
 }
 
-// The first run is too slow, and a rival takes its expired lock. Its read after Advance meets a mismatch.
+// The first run is too slow, and a rival takes its expired lock. A read after Advance would meet a mismatch.
 func TestMismatchAfterTheLocksHaveExpiredIsRetried(t *testing.T) {
 	run(t, func(w world) {
 		w.given(full, rec{ID: "1", City: "a"})
