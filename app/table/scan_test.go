@@ -3,6 +3,7 @@ package table_test
 import (
 	"context"
 	"fmt"
+	"os"
 	"slices"
 	"testing"
 
@@ -60,23 +61,28 @@ var loopBodies = map[string]func(r, last rec, ahead string) txnFunc{
 	"change the last": func(_, last rec, _ string) txnFunc { return put(everyIndex, rec{ID: last.ID, N: 1}) },
 }
 
-func TestScanHidesTheWritesOfItsLoop(t *testing.T) {
+// Only a sample of the combinations runs without TIKVX_FULL_SIZE.
+func TestLargeScanHidesTheWritesOfItsLoop(t *testing.T) {
 	t.Parallel()
 	ranges := map[string]app.KeyRange{
 		"table": ids.Range(), "sorted": cities.Range(), "unique": emails.Range(), "tags": tags.Range(),
 	}
-	modes := map[string]app.TxnOption{"optimistic": nil}
-	if !testing.Short() {
-		modes["pessimistic"], modes["serializable"] = app.Pessimistic(), app.Serializable()
+	modes := map[string]app.TxnOption{
+		"optimistic": nil, "pessimistic": app.Pessimistic(), "serializable": app.Serializable(),
+	}
+	sample := []string{
+		"table/optimistic/copy/reverse=false", "sorted/optimistic/move/reverse=false",
+		"unique/pessimistic/delete the last/reverse=true", "tags/serializable/change the last/reverse=false",
 	}
 	for index, keys := range ranges {
 		for mode, option := range modes {
 			for body, write := range loopBodies {
 				for _, reverse := range []bool{false, true} {
-					if testing.Short() && reverse != (index == "unique") {
+					name := fmt.Sprintf("%s/%s/%s/reverse=%t", index, mode, body, reverse)
+					if os.Getenv("TIKVX_FULL_SIZE") == "" && !slices.Contains(sample, name) {
 						continue
 					}
-					t.Run(fmt.Sprintf("%s/%s/%s/reverse=%t", index, mode, body, reverse), func(t *testing.T) {
+					t.Run(name, func(t *testing.T) {
 						run(t, func(w world) { w.requireHiddenWrites(table.Query{Range: keys, Reverse: reverse}, option, write) })
 					})
 				}

@@ -36,8 +36,8 @@
 //     [ReserveLimits], a new transaction runs without them.
 //  14. A reserved shared lock is a conflict for a call or commit that needs the key exclusively. A store cannot upgrade
 //     the lock. Releasing it and locking the key again would wait for other holders, which wait for the later keys.
-//  15. Once PD has passed the transaction's [Session.Limit], its locks expire. While it holds any, a lock call fails, and
-//     so do Advance and a run of a statement at a newer timestamp: they could show newer data beside the version of an
+//  15. Once PD has passed the transaction's [Session.Limit], its locks expire. While it holds any, a lock call fails,
+//     and so do Advance and a statement's run at a newer timestamp: they could show newer data beside the version of an
 //     expired lock. A first call with several keys counts as holding locks, since it may have waited between them.
 //
 // # Why they suffice
