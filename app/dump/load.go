@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"slices"
 	"sync/atomic"
 
 	"github.com/tikvx/tikvx/app"
@@ -24,13 +23,12 @@ const (
 // Load writes the pairs of r into the cluster. Without Replace it deletes nothing. r may hold a dump, JSON Lines as
 // "tikvx scan --json" prints them, CSV or TSV; in UTF-8 or UTF-16; and compressed with gzip or not. Empty input is an
 // error, since it may be the result of a dump that failed early. Every error is a [*LoadError], and the report is valid
-// even after an error.
+// even after an error. Only ctx limits the call's duration. It does not interrupt a blocked read of r.
 //
 // # Verification
 //
 // Load reads the whole input before the first write, and fails with a [*FormatError] for a wrong count or checksum, a
-// missing last line, a malformed line, or a pair that the client would reject. It then splits the regions of the range;
-// a failed split or scatter is a warning.
+// missing last line, a malformed line, or a pair that the client would reject.
 //
 // A dump may have pairs that only other clients write: an empty transactional value, the empty raw key, or a pair above
 // the default [app.Limits]. Load writes them. Only limits that were set with [app.WithLimits] apply to a dump.
@@ -76,7 +74,13 @@ const (
 // unknown, Load resolves it; if that fails too, the batch counts as InDoubt. A raw pair keeps its time of expiry, by
 // PD's clock, and is skipped if that time has passed.
 //
-// Only ctx limits the call's duration. It does not interrupt a blocked read of r.
+// # Regions
+//
+// Load splits the range into regions of RegionSize, and scatters those that are nearly empty. A failed split or scatter
+// is a warning. Since PD merges empty regions after an hour, Load splits in waves, at most 6 GiB ahead of its writes.
+//
+// If regions are larger than 4 MiB, as in a load above 4 GiB, up to 8 MiB for each of the Parallel batches wait in
+// private files in TempDir. That keeps the batches in different regions. Without room there, the load is only slower.
 func Load(ctx context.Context, db *app.Client, r io.Reader, opts LoadOptions) (LoadReport, error) {
 	runSize := cmp.Or(opts.runSize, dumpfile.DefaultRunSize)
 	l := loader{
@@ -111,9 +115,9 @@ type loader struct {
 	sorter, deletions dumpfile.Sorter
 	// reopen returns the pairs from the start, in key order. It is nil for a dump that can be read only once.
 	reopen func() (dumpfile.Source, error)
-	// lastExisting is the greatest key of the input that already exists in the cluster. The writers look for existing keys
-	// only up to lastExisting. It is nil if no key of the input exists, and empty but not nil if it is the empty key.
-	lastExisting []byte
+	// found has the pairs of the input that already exist in the cluster.
+	found foundPairs
+	waves splitWaves
 	// storesHaveTTLs is set if checkTTLs has found stores with enable-ttl.
 	storesHaveTTLs bool
 	// seesVersions is set if raw scans return the versions of transactional keys.
@@ -124,6 +128,10 @@ type loader struct {
 	// report belongs to the caller's goroutine, and lacks the counters that the writers share.
 	report                                       LoadReport
 	written, deleted, inDoubt, existing, expired atomic.Int64
+	// read is the number of pairs that the current phase has read, and position is their size. waiting counts those that
+	// are in the writers' temporary files.
+	read, position int64
+	waiting        atomic.Int64
 }
 
 func (l *loader) load(ctx context.Context, r io.Reader) error {
@@ -166,15 +174,14 @@ func (l *loader) load(ctx context.Context, r io.Reader) error {
 }
 
 // loadVerified loads an input that has been verified, and deletes nothing.
-func (l *loader) loadVerified(ctx context.Context, splits [][]byte) error {
+func (l *loader) loadVerified(ctx context.Context, splits splitKeys) error {
 	src, err := l.reopen()
 	if err != nil {
 		return err
 	}
-	isEmpty, err := l.checkRange(ctx, src, func(p dumpfile.Pair, exists bool) error {
-		if exists {
-			l.lastExisting = append(slices.Grow(l.lastExisting[:0], 1), p.Key...)
-		}
+	err = l.checkRange(ctx, src, func(p dumpfile.Pair, exists bool) error {
+		// An atomic load must not skip a pair, whose key another client could delete before the transaction begins.
+		l.found.add(p.Key, exists, !l.opts.Atomic)
 		if exists && l.opts.DryRun {
 			l.existing.Add(1)
 		}
@@ -186,13 +193,22 @@ func (l *loader) loadVerified(ctx context.Context, splits [][]byte) error {
 	if err := l.confirm(); err != nil {
 		return err
 	}
-	if err := l.split(ctx, splits, isEmpty); err != nil {
+	if err := l.split(ctx, splits); err != nil {
 		return err
 	}
-	return l.write(ctx, func(ctx context.Context) (dumpfile.Source, error) {
+	l.existing.Add(l.found.skipped)
+	return l.write(ctx, l.report.Keys-l.found.skipped, func(ctx context.Context) (dumpfile.Source, error) {
 		src, err := l.reopen()
-		return l.begin(ctx, Writing, src), err
+		return l.found.skip(l.begin(ctx, Writing, src)), err
 	})
+}
+
+// admin returns the administration of the load's kind of keys.
+func (l *loader) admin() *app.Admin {
+	if l.raw != nil {
+		return l.db.Admin().Raw()
+	}
+	return l.db.Admin()
 }
 
 // confirm asks the caller whether the load may write.
@@ -278,7 +294,7 @@ func (l *loader) loadStream(ctx context.Context, in *input) error {
 		l.warnOfSizes(in)
 		return p, err
 	})
-	_, err := l.checkRange(ctx, src, func(p dumpfile.Pair, exists bool) error {
+	err := l.checkRange(ctx, src, func(p dumpfile.Pair, exists bool) error {
 		if exists {
 			l.existing.Add(1)
 		}
@@ -303,50 +319,7 @@ func (l *loader) loadStream(ctx context.Context, in *input) error {
 	if err := l.confirm(); err != nil {
 		return err
 	}
-	return l.write(ctx, func(ctx context.Context) (dumpfile.Source, error) {
+	return l.write(ctx, 0, func(ctx context.Context) (dumpfile.Source, error) {
 		return l.begin(ctx, Writing, &dumpfile.Chain{missing, src}), nil
 	})
-}
-
-// begin starts a phase. The returned source reads src, reports the progress, and fails once ctx is done.
-func (l *loader) begin(ctx context.Context, phase Phase, src dumpfile.Source) dumpfile.Source {
-	l.report.Phase, l.report.Read = phase, 0
-	l.progress()
-	return &progressSource{ctx: ctx, loader: l, src: src}
-}
-
-func (l *loader) progress() {
-	if l.opts.OnProgress != nil {
-		l.opts.OnProgress(l.currentReport())
-	}
-}
-
-func (l *loader) currentReport() LoadReport {
-	r := l.report
-	r.Written, r.Deleted, r.InDoubt = l.written.Load(), l.deleted.Load(), l.inDoubt.Load()
-	r.Existing, r.Expired = l.existing.Load(), l.expired.Load()
-	return r
-}
-
-// progressSource is the source of a phase.
-type progressSource struct {
-	ctx    context.Context
-	loader *loader
-	src    dumpfile.Source
-	// unreported is the size of the pairs since the last report.
-	unreported int
-}
-
-func (s *progressSource) Next() (dumpfile.Pair, error) {
-	p, err := s.src.Next()
-	if err != nil {
-		return dumpfile.Pair{}, err
-	}
-	s.loader.report.Read++
-	if s.unreported += p.Size() + dumpfile.PairOverhead; s.unreported < s.loader.chunkSize() {
-		return p, nil
-	}
-	s.unreported = 0
-	s.loader.progress()
-	return p, rangeread.ContextError(s.ctx, "load")
 }

@@ -38,8 +38,6 @@ type differ struct {
 	// equal and expired count the input's pairs that need no write. lostTTLs counts the stored pairs that have the input's
 	// value, but have a TTL where the input has none.
 	equal, expired, lostTTLs int64
-	// rangeHasKeys is set once the scan has found a key.
-	rangeHasKeys bool
 }
 
 // newDiffer begins a phase that compares the range with the input. The caller must close the differ.
@@ -99,7 +97,6 @@ func (d *differ) fill() (err error) {
 	}
 	d.stored, err = d.pages.Next()
 	d.hasExpiry = false
-	d.rangeHasKeys = d.rangeHasKeys || len(d.stored) > 0
 	return err
 }
 

@@ -52,14 +52,15 @@ type LoadOptions struct {
 	// Parallel is the number of batches in flight, at most 256. The default is 32. The writes of an Atomic load ignore
 	// it. A comparison with the stored pairs reads a quarter as many regions concurrently, as [Write] does.
 	Parallel int
-	// RegionSize is the size in bytes of the keys and values between two split keys. The default is 4 MiB; it doubles as
-	// often as necessary to keep the number of splits at 1,024 or less. A negative size splits no regions.
+	// RegionSize is the size in bytes of the keys and values between two split keys. The default is 4 MiB; it doubles
+	// while there are more than 1,024 splits, but not beyond 64 MiB. A negative size splits no regions.
 	RegionSize int64
 	// TempDir is the directory for temporary files. The default is [os.TempDir].
 	TempDir string
 	// Logger gets a warning if a lack of space in TempDir slows reading. The default is the client's logger.
 	Logger *slog.Logger
-	// OnProgress, if not nil, is called on the caller's goroutine when a phase begins, and as the input is read.
+	// OnProgress, if not nil, is called on the caller's goroutine when a phase begins, and as the input is read and
+	// written.
 	OnProgress func(LoadReport)
 	// OnWarning, if not nil, is called on the caller's goroutine for each of the report's Warnings. Warnings about the
 	// input precede the first write. If a dump is written as it arrives, a warning precedes the write of its pair.

@@ -18,8 +18,7 @@ type replacement struct {
 	// Among the pairs to be written, longest has the longest key, and largest has the greatest size.
 	longest, largest dumpfile.Pair
 	// splits collects split keys among the added pairs. The existing keys already have their regions.
-	splits  splitKeys
-	isEmpty bool
+	splits splitKeys
 }
 
 // replace makes the range equal to the verified input.
@@ -43,18 +42,19 @@ func (l *loader) replace(ctx context.Context) error {
 		}
 		l.progress()
 	}
+	writes := l.report.Plan.Add + l.report.Plan.Change
 	var written []dumpfile.Pair
-	if !l.opts.Atomic && l.report.Plan.Add+l.report.Plan.Change > 0 {
+	if !l.opts.Atomic && writes > 0 {
 		if written, err = l.writeExtremes(ctx, r); err != nil {
 			return err
 		}
 	}
-	if err := l.split(ctx, r.splits.keys, r.isEmpty); err != nil {
+	if err := l.split(ctx, r.splits); err != nil {
 		return err
 	}
 	var diff *differ
 	defer func() { diff.close() }()
-	err = l.write(ctx, func(ctx context.Context) (_ dumpfile.Source, err error) {
+	err = l.write(ctx, writes, func(ctx context.Context) (_ dumpfile.Source, err error) {
 		diff.close() // that of an earlier attempt
 		if diff, err = l.newDiffer(ctx, Writing); err != nil || l.opts.Atomic {
 			return diff, err
@@ -69,7 +69,7 @@ func (l *loader) replace(ctx context.Context) error {
 	if l.opts.Atomic || diff.plan.Delete == 0 {
 		return nil
 	}
-	return l.write(ctx, func(ctx context.Context) (dumpfile.Source, error) {
+	return l.write(ctx, 0, func(ctx context.Context) (dumpfile.Source, error) {
 		keys, err := l.deletions.Sorted()
 		return l.begin(ctx, Deleting, keys), err
 	})
@@ -96,7 +96,7 @@ func (l *loader) planReplacement(ctx context.Context) (*replacement, error) {
 			r.largest.Set(p)
 		}
 		if diff.plan.Add > added {
-			r.splits.offer(p.Key, addedBytes)
+			r.splits.offer(p.Key, addedBytes, l.position-int64(p.Size()))
 			added, addedBytes = diff.plan.Add, addedBytes+int64(p.Size())
 		}
 		return nil
@@ -104,7 +104,7 @@ func (l *loader) planReplacement(ctx context.Context) (*replacement, error) {
 	if err != nil {
 		return nil, err
 	}
-	l.report.Plan, r.isEmpty = diff.plan, !diff.rangeHasKeys
+	l.report.Plan = diff.plan
 	l.countUnwritten(diff)
 	if h := l.report.Header; diff.lostTTLs > 0 && (h == nil || !h.TTLs) {
 		l.warn(fmt.Errorf("keys will lose their TTLs and never expire (at least %d of them), "+

@@ -14,7 +14,7 @@ const (
 	Verifying Phase = iota
 	// Comparing compares the keys that are already in the range with the input.
 	Comparing
-	// Splitting splits and scatters regions.
+	// Splitting splits and scatters regions. A large load splits its later regions while it is Writing.
 	Splitting
 	// Writing writes the pairs.
 	Writing
@@ -64,7 +64,8 @@ type LoadReport struct {
 	// Warnings name ambiguous lines ([ErrAmbiguous]), sizes above TiKV's default limits, and failures that did not stop
 	// the load, such as a scatter that PD rejected.
 	Warnings []error
-	// Phase is the current or last phase, and Read the number of pairs that this phase has read.
+	// Phase is the current or last phase, and Read the number of pairs that this phase has read, without those that wait
+	// in temporary files to be written.
 	Phase Phase
 	Read  int64
 }

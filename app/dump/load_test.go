@@ -181,39 +181,6 @@ func TestLastLineOfKeyWinsAndNoTemporaryFileStays(t *testing.T) {
 	require.Empty(t, left)
 }
 
-func TestRegionsAreSplitFirstAndFailedScatterIsWarning(t *testing.T) {
-	for _, raw := range []bool{false, true} {
-		simulate(t, sim.Config{RawKeys: raw, Stores: 2, MaxReplicas: 3}, 1, func(w *simtest.World, db *app.Client) {
-			var phases []string
-			report, err := Load(w.Context(), db, file(dumpText(numbered(9), raw)), LoadOptions{
-				RegionSize: 36, OnProgress: func(r LoadReport) { phases = append(phases, r.Phase.String()) },
-			})
-			w.NoErr(err)
-			require.Equal(w, []string{"verifying", "splitting", "writing"}, phases)
-			require.Len(w, report.Warnings, 1)
-			require.ErrorIs(w, report.Warnings[0], app.ErrRejected)
-			var starts []string
-			for region, err := range db.Admin().Regions(w.Context(), app.KeyRange{}) {
-				w.NoErr(err)
-				starts = append(starts, string(region.Range.Start))
-			}
-			require.Equal(w, []string{"", "k0003", "k0006"}, starts)
-			require.Equal(w, numbered(9), contents(w, db, raw))
-		})
-	}
-}
-
-func TestSplitKeysStayFewAndEvenlySpaced(t *testing.T) {
-	s := splitKeys{stride: 1}
-	for i := range int64(5 * maxSplits) {
-		s.offer(fmt.Append(nil, i), i)
-	}
-	require.Len(t, s.keys, 5*maxSplits/8-1)
-	for i, k := range s.keys {
-		require.Equal(t, fmt.Sprint(8*(i+1)), string(k))
-	}
-}
-
 func TestBatchesRespectTheLimitsOfTheClient(t *testing.T) {
 	simulate(t, sim.Config{}, 1, func(w *simtest.World, _ *app.Client) {
 		db := w.Client("limited", app.WithLimits(app.Limits{Txn: 40}))

@@ -21,7 +21,7 @@ var (
 
 // verify reads the whole input, and sets l.reopen. It returns the input that it has read to the end, and the split
 // keys. in is the open input of r, and rewind is nil if r can be read only once.
-func (l *loader) verify(ctx context.Context, in *input, r io.Reader, rewind func() error) (*input, [][]byte, error) {
+func (l *loader) verify(ctx context.Context, in *input, r io.Reader, rewind func() error) (*input, splitKeys, error) {
 	if rewind != nil {
 		reopen := func() (*input, error) {
 			if err := rewind(); err != nil {
@@ -39,19 +39,19 @@ func (l *loader) verify(ctx context.Context, in *input, r io.Reader, rewind func
 				again, err := reopen()
 				return &verifiedSource{src: again, left: s.keys, keys: l.report.Range, want: s.digest}, err
 			}
-			return in, s.splits.keys, err
+			return in, s.splits, err
 		}
 		if in, err = reopen(); err != nil {
-			return nil, nil, err
+			return nil, splitKeys{}, err
 		}
 	}
 	if err := dumpfile.Drain(l.begin(ctx, Verifying, in), l.sorter.Add); err != nil {
-		return nil, nil, err
+		return nil, splitKeys{}, err
 	}
 	l.reopen = func() (dumpfile.Source, error) { return l.sorter.Sorted() }
 	sorted, err := l.sorter.Sorted()
 	if err != nil {
-		return nil, nil, err
+		return nil, splitKeys{}, err
 	}
 	s, err := l.survey(ctx, sorted)
 	l.report.Duplicates = sorted.Duplicates
@@ -59,7 +59,7 @@ func (l *loader) verify(ctx context.Context, in *input, r io.Reader, rewind func
 		in.ambiguities.add(sorted.IgnoredLine, "line %d is ignored, because line %d has the same key (ignored lines: %d); "+
 			"--last-wins confirms that", sorted.IgnoredLine, sorted.WinningLine, sorted.Duplicates)
 	}
-	return in, s.splits.keys, err
+	return in, s.splits, err
 }
 
 // survey reads src to its end, and returns what it has learned about the pairs, such as their number and the split
@@ -96,7 +96,7 @@ func (s *surveyor) Next() (dumpfile.Pair, error) {
 	case bytes.Compare(p.Key, s.last) <= 0:
 		return dumpfile.Pair{}, errUnsorted
 	}
-	s.splits.offer(p.Key, s.bytes)
+	s.splits.offer(p.Key, s.bytes, s.bytes)
 	s.digest.add(&p)
 	s.keys, s.bytes, s.last = s.keys+1, s.bytes+int64(p.Size()), append(s.last[:0], p.Key...)
 	return p, nil

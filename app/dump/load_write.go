@@ -1,19 +1,15 @@
 package dump
 
 import (
-	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"iter"
 	"math"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/internal/dumpfile"
-	"github.com/tikvx/tikvx/app/internal/rangeread"
 )
 
 const (
@@ -21,68 +17,26 @@ const (
 	// the work of the stores. A larger pair is a batch by itself.
 	batchBytes = 16 << 10
 	batchKeys  = 512
-	// defaultChunkSize is the memory of the consecutive pairs that one writer takes at a time. Chunks keep the writers
-	// apart, so that they write to different regions.
-	defaultChunkSize = 512 << 10
 	// maxAttempts limits the attempts at one transaction or raw batch. Three times the command line's timeout outlast
 	// the locks of a killed load.
 	maxAttempts = 3
 )
 
-func (l *loader) chunkSize() int { return cmp.Or(l.opts.chunkSize, defaultChunkSize) }
-
 // openFunc begins a phase, and returns its pairs in key order.
 type openFunc func(context.Context) (dumpfile.Source, error)
 
 // write writes the pairs of the source that open returns, and deletes the keys of those marked [dumpfile.Gone]. After a
-// failure it lets the batches in flight finish, so that their outcomes are known.
-func (l *loader) write(ctx context.Context, open openFunc) error {
+// failure it lets the batches in flight finish, so that their outcomes are known. count is the expected number of
+// writes. If it is 0, no pairs wait in temporary files.
+func (l *loader) write(ctx context.Context, count int64, open openFunc) error {
 	if l.opts.Atomic {
 		return l.writeAtomically(ctx, open)
 	}
-	stopped, stop := rangeread.WithFailure(ctx)
-	defer stop(nil)
-	src, err := open(stopped)
-	if err != nil {
-		return err
-	}
-	chunks := make(chan []dumpfile.Pair)
-	var writers sync.WaitGroup
-	for range l.writers() {
-		rangeread.AccessOf(l.db).Driver().Go(&writers, func() {
-			for chunk := range chunks {
-				for batch := range l.batches(chunk) {
-					if stopped.Err() != nil {
-						return
-					}
-					if err := l.writeBatch(ctx, batch); err != nil {
-						stop(err)
-					}
-				}
-			}
-		})
-	}
-	func() {
-		defer writers.Wait() // also if OnProgress or the reader panics
-		defer close(chunks)
-		err := l.forEachChunk(src, func(chunk []dumpfile.Pair) error {
-			select {
-			case chunks <- chunk:
-			case <-stopped.Done():
-			}
-			return rangeread.ContextError(stopped, "load")
-		})
-		if err != nil {
-			stop(err)
-		}
-	}()
-	if ctx.Err() != nil {
-		return rangeread.ContextError(ctx, "load")
-	}
-	return rangeread.ContextError(stopped, "load")
+	return l.writeConcurrently(ctx, count*l.meanPairSize(), open)
 }
 
-func (l *loader) writers() int { return cmp.Or(l.opts.Parallel, defaultWriters) }
+// meanPairSize returns the mean size of the input's pairs, and at least 1.
+func (l *loader) meanPairSize() int64 { return max(l.report.Bytes/max(l.report.Keys, 1), 1) }
 
 // forEachChunk copies the pairs of src into chunks. The last chunk is passed on only if src ends without an error.
 func (l *loader) forEachChunk(src dumpfile.Source, fn func([]dumpfile.Pair) error) error {
@@ -115,11 +69,6 @@ func (l *loader) batches(chunk []dumpfile.Pair) iter.Seq[[]dumpfile.Pair] {
 			chunk = chunk[n:]
 		}
 	}
-}
-
-// mayExist reports whether the comparison may have found keys of a batch in the cluster.
-func (l *loader) mayExist(batch []dumpfile.Pair) bool {
-	return l.lastExisting != nil && bytes.Compare(batch[0].Key, l.lastExisting) <= 0
 }
 
 func (l *loader) writeBatch(ctx context.Context, batch []dumpfile.Pair) error {
@@ -163,13 +112,13 @@ func (l *loader) writeAtomically(ctx context.Context, open openFunc) error {
 type putCount struct{ written, deleted, existing int64 }
 
 // put adds pairs to a transaction. Without Overwrite and Replace it uses Insert, so that the commit fails if another
-// client has created one of the keys. In that case, if compare is set or the check of the range has found existing
-// keys, put first reads the keys and leaves out those that exist.
+// client has created one of the keys. In that case, if compare is set or the batch may include keys that the check of
+// the range has found, put first reads the keys and leaves out those that exist.
 func (l *loader) put(ctx context.Context, tx *app.Txn, batch []dumpfile.Pair, compare bool, n *putCount) error {
 	set := tx.Insert
 	if l.opts.Overwrite || l.opts.Replace {
 		set = tx.Put
-	} else if compare || l.mayExist(batch) {
+	} else if compare || l.found.mayInclude(batch) {
 		missing, err := withoutExisting(ctx, batch, tx.BatchGet)
 		if err != nil {
 			return err
@@ -229,7 +178,7 @@ func (l *loader) writeRaw(ctx context.Context, batch []dumpfile.Pair) error {
 	if batch[0].Expires == dumpfile.Gone {
 		return l.deleteRaw(ctx, batch)
 	}
-	if l.mayExist(batch) {
+	if l.found.mayInclude(batch) {
 		missing, err := withoutExisting(ctx, batch, l.raw.BatchGet)
 		if err != nil {
 			return err

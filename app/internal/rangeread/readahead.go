@@ -119,7 +119,7 @@ func (a *readAhead) exceedsShare(size int) bool {
 
 // spill appends a page to the queue's file, and reports whether that succeeded. It releases mu while it writes.
 func (a *readAhead) spill(q *pageQueue, pairs []dumpfile.Pair) bool {
-	size := int64(spilledSize(pairs))
+	size := int64(SpilledSize(pairs))
 	a.used += size
 	q.reserved += size
 	a.spilled[q] = struct{}{}

@@ -22,7 +22,7 @@ func numberedPage(i int) []dumpfile.Pair {
 
 func TestReaderSpillsOnlyWithinItsLimitsAndKeepsTheOrder(t *testing.T) {
 	const pages = 10
-	pageSize := int64(spilledSize(numberedPage(0)))
+	pageSize := int64(SpilledSize(numberedPage(0)))
 	for name, c := range map[string]struct {
 		dir        string
 		room, free int64

@@ -30,7 +30,8 @@ type spillBlock struct {
 // spillHeaderLen is the size of the fields that precede a key and its value: their lengths and the time of expiry.
 const spillHeaderLen = 4 + 4 + 8
 
-func spilledSize(pairs []dumpfile.Pair) (size int) {
+// SpilledSize returns the size of a page in a temporary file.
+func SpilledSize(pairs []dumpfile.Pair) (size int) {
 	for i := range pairs {
 		size += spillHeaderLen + pairs[i].Size()
 	}
@@ -45,7 +46,7 @@ func (f *spillFile) write(dir string, pairs []dumpfile.Pair) (_ spillBlock, err 
 		}
 		f.unlinked = os.Remove(f.file.Name()) == nil // Windows cannot remove an open file
 	}
-	data := make([]byte, 0, spilledSize(pairs))
+	data := make([]byte, 0, SpilledSize(pairs))
 	for _, p := range pairs {
 		data = binary.BigEndian.AppendUint32(data, uint32(len(p.Key)))
 		data = binary.BigEndian.AppendUint32(data, uint32(len(p.Value)))

@@ -1,0 +1,183 @@
+package dump
+
+import (
+	"cmp"
+	"context"
+	"sync"
+	"sync/atomic"
+
+	"github.com/tikvx/tikvx/app/internal/dumpfile"
+	"github.com/tikvx/tikvx/app/internal/rangeread"
+)
+
+const (
+	// defaultChunkSize is the memory of the consecutive pairs that a writer holds at a time.
+	defaultChunkSize = 512 << 10
+	// A part is the consecutive chunks that one writer takes. Parts keep the writers apart. They grow with the regions,
+	// so that a large load writes to as many regions at once as a small one, whose parts have one chunk.
+	partsPerRegion = defaultRegionSize / defaultChunkSize
+	// Each writer gets at least partsPerWriter parts, so that the writers end at about the same time.
+	partsPerWriter = 4
+)
+
+func (l *loader) chunkSize() int { return cmp.Or(l.opts.chunkSize, defaultChunkSize) }
+
+func (l *loader) writers() int { return cmp.Or(l.opts.Parallel, defaultWriters) }
+
+// writerPool writes the parts of one phase concurrently. The caller's goroutine reads the input, hands out the parts,
+// and reports the progress.
+type writerPool struct {
+	*loader
+	// stopped is done after the first failure. The batches in flight then finish, under ctx.
+	ctx, stopped context.Context
+	stop         func(error)
+	// parts passes a part to an idle writer. A nil part ends the writer.
+	parts chan chan []dumpfile.Pair
+	// finished is the memory of the batches that are written. advanced is signalled whenever it has grown by a chunk.
+	finished atomic.Int64
+	advanced chan struct{}
+	// spoolFailed is set once a temporary file could not be written.
+	spoolFailed atomic.Bool
+}
+
+// writeConcurrently is [loader.write] for a load that is not atomic.
+func (l *loader) writeConcurrently(ctx context.Context, size int64, open openFunc) error {
+	p := &writerPool{loader: l, ctx: ctx, parts: make(chan chan []dumpfile.Pair), advanced: make(chan struct{}, 1)}
+	p.stopped, p.stop = rangeread.WithFailure(ctx)
+	var writers sync.WaitGroup
+	defer writers.Wait() // also if OnProgress or the reader panics
+	defer close(p.parts)
+	defer p.stop(nil)
+	src, err := open(p.stopped)
+	if err != nil {
+		return err
+	}
+	for range l.writers() {
+		rangeread.AccessOf(l.db).Driver().Go(&writers, p.work)
+	}
+	p.distribute(src, size)
+	for range l.writers() {
+		p.assign(nil)
+	}
+	return cmp.Or(rangeread.ContextError(ctx, "load"), rangeread.ContextError(p.stopped, "load"))
+}
+
+// distribute divides src, which has about size bytes, into parts, and passes them to the writers.
+func (p *writerPool) distribute(src dumpfile.Source, size int64) {
+	var part chan []dumpfile.Pair
+	endPart := func() {
+		if part != nil {
+			close(part)
+			part = nil
+		}
+	}
+	defer endPart()
+	room := 0
+	err := p.forEachChunk(src, func(chunk []dumpfile.Pair) error {
+		if part == nil {
+			part, room = make(chan []dumpfile.Pair, 1), p.partSize(size)
+			p.assign(part)
+		} else {
+			p.waiting.Add(int64(len(chunk)))
+		}
+		select {
+		case part <- chunk:
+		case <-p.stopped.Done():
+		}
+		room -= rangeread.SpilledSize(chunk)
+		if room < p.chunkSize() || p.spoolFailed.Load() {
+			endPart()
+		}
+		return rangeread.ContextError(p.stopped, "load")
+	})
+	if err != nil {
+		p.stop(err)
+	}
+}
+
+// partSize returns the size of the next part of a phase that writes about size bytes.
+func (p *writerPool) partSize(size int64) int {
+	region := p.regionSize()
+	if region < 0 {
+		region = defaultRegionSize
+	}
+	for region < maxRegionSize && size/region > maxSplits { // as the split keys do
+		region *= 2
+	}
+	part := min(min(region, maxRegionSize)/partsPerRegion, size/partsPerWriter/int64(p.writers()))
+	if part <= int64(p.chunkSize()) {
+		return 0
+	}
+	return int(min(part, rangeread.SpoolRoom(p.opts.TempDir)/int64(p.writers())))
+}
+
+// assign waits for an idle writer, and passes part to it. Meanwhile it reports the progress of the writers.
+func (p *writerPool) assign(part chan []dumpfile.Pair) {
+	for p.stopped.Err() == nil {
+		select {
+		case p.parts <- part:
+			return
+		case <-p.advanced:
+			p.progress()
+		case <-p.stopped.Done():
+		}
+	}
+}
+
+// work is the loop of one writer.
+func (p *writerPool) work() {
+	for part := <-p.parts; part != nil; part = <-p.parts {
+		if err := p.writePart(part); err != nil {
+			p.stop(err)
+			return
+		}
+	}
+}
+
+// writePart receives all chunks of a part before it writes them, so that the next writer can begin in another region.
+// The chunks after the first wait in a temporary file. One that the file cannot take is written at once.
+func (p *writerPool) writePart(part <-chan []dumpfile.Pair) error {
+	spool := rangeread.Spool{Dir: p.opts.TempDir}
+	defer spool.Close()
+	chunk := <-part
+	for next := range part {
+		if spool.Add(next) == nil {
+			continue
+		}
+		p.spoolFailed.Store(true)
+		p.waiting.Add(-int64(len(next)))
+		if err := p.writeChunk(next); err != nil {
+			return err
+		}
+	}
+	for len(chunk) > 0 {
+		err := p.writeChunk(chunk)
+		if err == nil {
+			chunk, err = spool.Next()
+		}
+		if err != nil {
+			return err
+		}
+		p.waiting.Add(-int64(len(chunk)))
+	}
+	return nil
+}
+
+func (p *writerPool) writeChunk(chunk []dumpfile.Pair) error {
+	for batch := range p.batches(chunk) {
+		if err := rangeread.ContextError(p.stopped, "load"); err != nil {
+			return err
+		}
+		if err := p.writeBatch(p.ctx, batch); err != nil {
+			return err
+		}
+		size, step := int64(rangeread.SpilledSize(batch)), int64(p.chunkSize())
+		if total := p.finished.Add(size); total/step > (total-size)/step {
+			select {
+			case p.advanced <- struct{}{}:
+			default:
+			}
+		}
+	}
+	return nil
+}
