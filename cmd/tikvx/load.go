@@ -278,7 +278,7 @@ func (t *target) load(
 ) (dump.LoadReport, error) {
 	showProgress, clearProgress := func(dump.LoadReport) {}, func() {}
 	if isTerminal(t.stderr) {
-		showProgress, clearProgress = showLoadProgress(t.stderr)
+		showProgress, clearProgress = showLoadProgress(t.stderr, opts.Atomic)
 	}
 	opts.Name = in.name
 	opts.Logger = slog.New(noteHandler{streams: &t.streams})
@@ -311,7 +311,7 @@ func (t *target) load(
 }
 
 // showLoadProgress returns a callback that draws a bar of keys for each phase. end clears the last bar.
-func showLoadProgress(w io.Writer) (show func(dump.LoadReport), end func()) {
+func showLoadProgress(w io.Writer, atomic bool) (show func(dump.LoadReport), end func()) {
 	var bar *progressbar.ProgressBar
 	end = func() {
 		if bar != nil {
@@ -330,8 +330,20 @@ func showLoadProgress(w io.Writer) (show func(dump.LoadReport), end func()) {
 			}
 			bar = newCountBar(w, total, "load: "+r.Phase.String())
 		}
-		_ = bar.Set64(r.Read)
+		_ = bar.Set64(finishedKeys(&r, atomic))
 	}, end
+}
+
+// finishedKeys returns the number of keys that the current phase of a load has finished. A key that is read but not yet
+// written does not count, except in an atomic load, whose keys are all written by its commit.
+func finishedKeys(r *dump.LoadReport, atomic bool) int64 {
+	switch {
+	case r.Phase == dump.Writing && !atomic:
+		return r.Written + r.Existing + r.Expired
+	case r.Phase == dump.Deleting:
+		return r.Deleted
+	}
+	return r.Read
 }
 
 // newCountBar returns a bar that shows a count, of an unknown total if that is -1. It is drawn only when it is set.

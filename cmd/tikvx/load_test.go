@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/app/dump"
 )
 
 // oddRows are rows as scan --json prints them, with every kind of escape.
@@ -255,4 +256,14 @@ func TestForgottenRawFlagLosesNothing(t *testing.T) {
 
 	_, _, stderr = call(t, "count", "--pd", cluster(t, sim.Config{RawKeys: true, API: sim.APIV1TTL}))
 	require.Contains(t, stderr, "only raw keys, which need --raw")
+}
+
+func TestLoadProgressCountsOnlyFinishedKeys(t *testing.T) {
+	r := dump.LoadReport{Read: 100, Written: 20, Existing: 4, Expired: 1, Deleted: 7}
+	for phase, want := range map[dump.Phase]int64{dump.Verifying: 100, dump.Writing: 25, dump.Deleting: 7} {
+		r.Phase = phase
+		require.Equal(t, want, finishedKeys(&r, false), phase)
+	}
+	r.Phase = dump.Writing
+	require.Equal(t, r.Read, finishedKeys(&r, true))
 }
