@@ -8,9 +8,11 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx"
@@ -56,6 +58,26 @@ func TestBackupChangesFindsTheCommitThatRestoreUndoes(t *testing.T) {
 	status, out, stderr = callWith(t, "yes\n", restore...)
 	require.Zero(t, status, stderr)
 	require.Equal(t, "loaded 0 keys; 1 deleted; 3 already present\n", out)
+	f.expect("other\t0\nuser/1\ta\nuser/2\tb\nuser/3\tc\n", "scan")
+}
+
+// Each command stands for one machine, with a client of its own.
+func TestBackupRestoresRangesConcurrentlyAtOneTime(t *testing.T) {
+	t.Parallel()
+	f := newBackupFixture(t, sim.Config{})
+	moment := f.record()
+	f.expectWithInput("key,value\nuser/0,x\nuser/2,x\nuser/4,x", "loaded 3 keys\n", "load", "--overwrite")
+	f.expect("", "del", "user/3")
+	var machines sync.WaitGroup
+	for _, bounds := range [][2]string{{"user/", "user/2"}, {"user/2", "user/3"}, {"user/3", "user0"}} {
+		machines.Go(func() {
+			status, _, stderr := call(t, "backup", "restore", f.dir, "--at", moment, "--from", bounds[0], "--to", bounds[1],
+				"--yes", "--pd", f.pd)
+			assert.Zero(t, status, stderr)
+			assert.Contains(t, stderr, " at timestamp "+moment)
+		})
+	}
+	machines.Wait()
 	f.expect("other\t0\nuser/1\ta\nuser/2\tb\nuser/3\tc\n", "scan")
 }
 
