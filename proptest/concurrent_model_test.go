@@ -316,7 +316,8 @@ func (o *txnChecker) errorAllowed(e *event) bool {
 	case is(errLeaseOver):
 		return o.begin.lease.refused
 	case is(app.ErrTxnTooOld):
-		return e.verb == "commit" && o.begin.tooLate(e.txn, e.allocated)
+		needsLocks := e.pessimistic() && (e.locks() || e.verb == "advance")
+		return (e.verb == "commit" || needsLocks) && o.begin.tooLate(e.txn, e.allocated)
 	case is(app.ErrKeyExists):
 		return o.hasInserts || e.verb == "insert"
 	case is(app.ErrLocked):

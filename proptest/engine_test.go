@@ -247,6 +247,8 @@ func (tx *txnModel) advance(r *result) string {
 	switch {
 	case !r.step.pessimistic():
 		return r.checkMisuse(true)
+	case tx.outlivedLimit(r) && len(tx.locks) > 0:
+		return ""
 	case r.err != nil:
 		return r.checkError()
 	case r.readTS <= r.before || r.readTS > r.after:
@@ -270,4 +272,9 @@ func (s *step) timeLimit() time.Duration { return max(s.wait, time.Millisecond) 
 // tooLate reports whether the transaction that the step has begun at start must not commit at ts.
 func (s *step) tooLate(start, ts ports.Timestamp) bool {
 	return s.has("limited") && ts.Time().Sub(start.Time()) > s.timeLimit()
+}
+
+// outlivedLimit reports whether a call of a pessimistic transaction has failed because its CommitWithin had passed.
+func (tx *txnModel) outlivedLimit(r *result) bool {
+	return errors.Is(r.err, app.ErrTxnTooOld) && r.step.pessimistic() && tx.begin.tooLate(tx.start, r.after)
 }

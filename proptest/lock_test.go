@@ -206,7 +206,8 @@ func (ck *checker) checkLockError(r *result, tx *txnModel) string {
 		errors.Is(r.err, app.ErrUnavailable) && waits,
 		errors.Is(r.err, app.ErrDeadlock) && waits,
 		errors.Is(r.err, app.ErrKeyExists) && r.step.pessimistic() && written && ck.insertedKeyExisted(tx),
-		errors.Is(r.err, app.ErrTxnAborted) && ck.faults, ck.hidesChange(r, tx):
+		errors.Is(r.err, app.ErrTxnAborted) && ck.faults, ck.hidesChange(r, tx),
+		tx.outlivedLimit(r) && (len(tx.locks) > 0 || len(r.step.args) > 1):
 		return ""
 	case r.isLockLost():
 		return ck.checkLockLost(r, tx)
