@@ -14,6 +14,8 @@ const (
 	repeatWindow = time.Second
 	// interruptRepeatWindow is that time for SIGINT. It is shorter, so that a second Ctrl-C ends the process.
 	interruptRepeatWindow = 200 * time.Millisecond
+	// deliveryTimeout limits the wait for a signal that the process has sent to itself.
+	deliveryTimeout = 5 * time.Second
 )
 
 // interruption is the cancellation cause of a context that a signal has cancelled.
@@ -56,4 +58,19 @@ func cancelOnSignal(parent context.Context, signals <-chan os.Signal, stopHandli
 		}
 	}()
 	return ctx, func() { cancel(nil) }
+}
+
+// canDieOfInterrupt reports whether an unhandled SIGINT terminates the process. The kernel drops that signal for PID 1,
+// as in a container, and Go's runtime then exits with 2. A script's background commands start with the signal ignored.
+// Call canDieOfInterrupt before [interruptible], whose handler hides that.
+func canDieOfInterrupt(pid int) bool { return pid != 1 && !signal.Ignored(os.Interrupt) }
+
+// dieOfInterrupt terminates the process with SIGINT. After an ordinary exit, even with status 130, bash assumes that
+// the command has handled Ctrl-C, and continues its script. On Windows, which cannot send the signal, it returns.
+func dieOfInterrupt() {
+	signal.Reset(os.Interrupt)
+	self, err := os.FindProcess(os.Getpid())
+	if err == nil && self.Signal(os.Interrupt) == nil {
+		time.Sleep(deliveryTimeout) // another thread may receive the signal
+	}
 }

@@ -26,6 +26,68 @@ func deliverHangups(t *testing.T) {
 	t.Cleanup(func() { signal.Stop(hangups) })
 }
 
+// deliverInterrupts gives child processes the default handling of SIGINT, even if the tests run in the background.
+func deliverInterrupts() {
+	if signal.Ignored(os.Interrupt) {
+		signal.Notify(make(chan os.Signal, 1), os.Interrupt) // it is not stopped, because parallel tests rely on it
+	}
+}
+
+// bashScript returns a command that runs a bash script in its own process group. The script's $0 is tikvx.
+func bashScript(t *testing.T, text string, args ...string) *exec.Cmd {
+	child := process(t, args...)
+	cmd := exec.CommandContext(t.Context(), "bash", append([]string{"-c", text}, child.Args...)...)
+	cmd.Env = child.Env
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	return cmd
+}
+
+// pressCtrlC sends SIGINT to the process group of a script, as a terminal does, and returns how the script has ended.
+func pressCtrlC(t *testing.T, cmd *exec.Cmd) string {
+	require.NoError(t, syscall.Kill(-cmd.Process.Pid, syscall.SIGINT))
+	_ = cmd.Wait() // the caller checks the state
+	return cmd.ProcessState.String()
+}
+
+func TestCtrlCStopsAScriptAfterTheCleanup(t *testing.T) {
+	t.Parallel()
+	deliverInterrupts()
+	c := twoRegions(t)
+	stalled := stallSecondRegion(c)
+	cmd := bashScript(t, `"$0" "$@" dump; "$0" "$@" del u/0001`, "--pd", c.PD())
+	require.NoError(t, cmd.Start())
+	<-stalled
+	require.Equal(t, "signal: interrupt", pressCtrlC(t, cmd))
+	u := cli{t: t, pd: c.PD()}
+	u.expect("value", "get", "u/0001")
+	u.expect("", "barriers", "--json")
+}
+
+// A script starts its background commands with SIGINT ignored.
+func TestCommandThatCannotDieOfSIGINTExitsWith130(t *testing.T) {
+	t.Parallel()
+	deliverInterrupts()
+	require.True(t, canDieOfInterrupt(2))
+	require.False(t, canDieOfInterrupt(1))
+	c := twoRegions(t)
+	stalled := stallSecondRegion(c)
+	cmd := bashScript(t, `trap '' INT; exec "$0" "$@"`, "dump", "--pd", c.PD())
+	require.NoError(t, cmd.Start())
+	<-stalled
+	require.Equal(t, "exit status 130", pressCtrlC(t, cmd))
+}
+
+func TestScriptContinuesAfterCtrlCHasEndedAService(t *testing.T) {
+	t.Parallel()
+	deliverInterrupts()
+	cmd := bashScript(t, `"$0" "$@" && exit 7`, "serve", "--listen", "127.0.0.1:0")
+	out, err := cmd.StdoutPipe()
+	require.NoError(t, err)
+	require.NoError(t, cmd.Start())
+	require.True(t, bufio.NewScanner(out).Scan())
+	require.Equal(t, "exit status 7", pressCtrlC(t, cmd))
+}
+
 func TestSecondSignalCountsOnlyAfterAWindow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for s, want := range map[os.Signal]time.Duration{
@@ -77,9 +139,7 @@ func TestHangupEndsAServiceUnlessItIsIgnored(t *testing.T) {
 	t.Parallel()
 	deliverHangups(t)
 	for setup, want := range map[string]int{":": 129, "trap '' HUP": statusOK} {
-		service := process(t, "serve", "--listen", "127.0.0.1:0")
-		cmd := exec.CommandContext(t.Context(), "sh", append([]string{"-c", setup + `; exec "$0" "$@"`}, service.Args...)...)
-		cmd.Env = service.Env
+		cmd := bashScript(t, setup+`; exec "$0" "$@"`, "serve", "--listen", "127.0.0.1:0")
 		out, err := cmd.StdoutPipe()
 		require.NoError(t, err)
 		require.NoError(t, cmd.Start())

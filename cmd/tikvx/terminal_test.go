@@ -128,12 +128,15 @@ func (s *terminal) press(keys string) {
 	require.NoError(s.t, err)
 }
 
-// end waits for the command to exit, and returns its exit status and the terminal's output.
+// end waits for the command to exit, and returns the status that a shell would report, and the terminal's output.
 func (s *terminal) end() (status int, shown string) {
 	s.t.Helper()
 	<-s.done
 	_ = s.cmd.Wait() // the exit status is returned below
 	require.NoError(s.t, s.keys.Close())
+	if end := s.cmd.ProcessState.Sys().(syscall.WaitStatus); end.Signaled() {
+		return statusOfSignal(end.Signal()), s.text()
+	}
 	return s.cmd.ProcessState.ExitCode(), s.text()
 }
 
