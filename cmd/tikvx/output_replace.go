@@ -25,8 +25,8 @@ func systemFolder() folderCalls {
 var errPartialRemains = errors.New("its temporary copy remains")
 
 // replaceFile moves the closed file partial to path. It follows a symbolic link at path, and preserves permissions,
-// owner and hard links. If a rename cannot do that, or fails, the content is linked or copied, and partial is then
-// removed.
+// owner, hard links and, on Linux, the ACL. If a rename cannot do that, or fails, the content is linked or copied, and
+// partial is then removed.
 func (f folderCalls) replaceFile(path, partial string) error {
 	resolved, err := filepath.EvalSymlinks(path)
 	isNew := err != nil
@@ -45,11 +45,15 @@ func (f folderCalls) replaceFile(path, partial string) error {
 	return nil
 }
 
-// copyAttributes gives partial the owner and permissions of path, and reports whether it can take the place of path.
+// copyAttributes gives partial the owner, ACL and mode of path, and reports whether it can take the place of path.
 // A rename would leave other hard links with the old content.
 func copyAttributes(partial, path string) bool {
 	info, err := os.Stat(path)
-	return err == nil && hasOneLink(path, info) && copyOwner(partial, info) && os.Chmod(partial, info.Mode().Perm()) == nil
+	if err != nil || !hasOneLink(path, info) {
+		return false
+	}
+	// The mode comes last, because it would make the entries of an inherited ACL effective.
+	return copyOwner(partial, info) && copyACL(partial, path) && os.Chmod(partial, info.Mode().Perm()) == nil
 }
 
 // linkOrCopy gives path the content of partial. A new file is a hard link if possible, because an append-only folder
