@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/tikvx/tikvx/core/admin"
+	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -184,6 +186,26 @@ func (a *Admin) checkTxnCall(ctx context.Context, op string) error {
 		return misuse(op, "client", "the call is for transactional keys only, and Admin.Raw has chosen raw keys; omit Raw")
 	}
 	return a.client.checkCall(ctx, op, txnKeys)
+}
+
+// checkAPIVersion fails if the client has a keyspace, but the stores have API version 1. PD lists keyspaces on such a
+// cluster, too. The stores do not check the version of the requests that flash back or destroy a range (tikv:
+// src/storage/mod.rs, sched_txn_command; src/server/service/kv.rs, unsafe_destroy_range), which would succeed on the
+// unused keys under the keyspace's prefix. They do check a Get, so checkAPIVersion reads the first key of r.
+func (a *Admin) checkAPIVersion(ctx context.Context, op string, r KeyRange) error {
+	if a.client.keyspace == nil {
+		return nil
+	}
+	first := r.Start
+	if len(first) == 0 {
+		first = key.First()
+	}
+	spec := admin.InspectSpec{Verb: ports.VerbGet, Range: SingleKey(first), MaxTS: 1} // no version is that old
+	err := a.inspect(ctx, op, spec, func(*admin.Inspect) {})
+	if isClosedRegion(err) {
+		return nil // a store checks the version before the region's state
+	}
+	return err
 }
 
 // invalidTimestampText rejects a timestamp that PD cannot have allocated.

@@ -72,6 +72,9 @@ type FlashbackJob struct {
 //
 // The call fails with [ErrTooOld] if GC has passed the timestamp to. Otherwise a GC barrier protects that timestamp
 // until the job ends. Only ctx limits the call's duration.
+//
+// A client with a keyspace gets [ErrRejected] on a cluster with API version 1. On a cluster with version 2, a client
+// without a keyspace acts across all keyspaces and on TiDB's data: the bounds must include the keyspace prefix.
 func (a *Admin) Flashback(
 	ctx context.Context, r KeyRange, to ports.Timestamp, save func(FlashbackJob) error, opts ...RangeOption,
 ) (report RangeReport, err error) {
@@ -102,6 +105,9 @@ func (a *Admin) Flashback(
 		return report, misuse(op, "timestamp", "PD has not reached it yet; pass a timestamp that is not in the future")
 	case precedesTiKV(to, start):
 		return report, misuse(op, "timestamp", precedesTiKVText)
+	}
+	if err := a.checkAPIVersion(ctx, op, r); err != nil {
+		return report, err
 	}
 	f.job = FlashbackJob{
 		Range: cloneRange(r), To: to, StartTS: start, Rest: report.Rest, Keyspace: a.client.keyspaceName(),
@@ -136,7 +142,7 @@ func (o saveOption) applyRange(s *rangeSettings) { s.save = o }
 // Only one process works on a job at a time. This call takes the job over, and the previous owner's call fails with
 // [ErrRejected] when it notices. This call also fails with ErrRejected if the job has already ended, so later writes
 // are never overwritten. A job that has not closed any region can be resumed for an hour. A job from another cluster
-// causes [ErrMisuse].
+// causes [ErrMisuse]. A job in a keyspace of a cluster with API version 1 causes ErrRejected, and must be cancelled.
 func (a *Admin) ResumeFlashback(
 	ctx context.Context, job FlashbackJob, opts ...RangeOption,
 ) (report RangeReport, err error) {
@@ -162,6 +168,11 @@ func (a *Admin) ResumeFlashback(
 	}
 	if job.Phase != FlashbackFinishing && f.settings.save == nil {
 		return report, misuse(op, "SaveFlashback", "the job still has progress to save; add the option SaveFlashback")
+	}
+	if len(job.Rest) > 0 {
+		if err := a.checkAPIVersion(ctx, op, job.Rest[0]); err != nil {
+			return report, err
+		}
 	}
 	if done, err := f.takeOver(ctx); done || err != nil {
 		return report, err

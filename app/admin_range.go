@@ -197,7 +197,8 @@ const destroyTimeout = 5 * time.Minute
 // error gives a timestamp. Once GC has passed that timestamp, call again with the timestamp in [UnusedSince].
 //
 // Like [Admin.DeleteRange], the call first resolves the range's locks, and scans the whole keyspace for the locks of
-// transactions whose outcome depends on the range.
+// transactions whose outcome depends on the range. A client with a keyspace gets [ErrRejected] on a cluster with API
+// version 1.
 //
 // The client never retries the request. After an error some stores may have destroyed the range; the call can be
 // repeated.
@@ -218,7 +219,7 @@ func (a *Admin) DestroyRange(ctx context.Context, r KeyRange, opts ...DestroyOpt
 			o.applyDestroy(&s)
 		}
 	}
-	if err := a.checkUnused(ctx, op, s.since); err != nil {
+	if err := a.checkDestroyable(ctx, op, r, s.since); err != nil {
 		return err
 	}
 	if err := a.resolveDependents(ctx, op, r, &settings); err != nil {
@@ -235,6 +236,21 @@ func (a *Admin) DestroyRange(ctx context.Context, r KeyRange, opts ...DestroyOpt
 	defer c.recordChange()()
 	spec := admin.StoresSpec{Verb: ports.VerbUnsafeDestroyRange, Range: r}
 	return a.sendToAllStores(ctx, op, spec, destroyTimeout, func(*admin.Stores) {})
+}
+
+// checkDestroyable checks that r is unused, and that the stores serve the client's keyspace. A rejection by the stores
+// takes precedence over ErrBlocked, since waiting for GC would not help. An unavailable store does not, so that the
+// first call still returns its timestamp.
+func (a *Admin) checkDestroyable(ctx context.Context, op string, r KeyRange, since ports.Timestamp) error {
+	unusedErr := a.checkUnused(ctx, op, since)
+	if unusedErr != nil && !errors.Is(unusedErr, ErrBlocked) {
+		return unusedErr
+	}
+	versionErr := a.checkAPIVersion(ctx, op, r)
+	if errors.Is(versionErr, ErrRejected) {
+		return versionErr
+	}
+	return cmp.Or(unusedErr, versionErr)
 }
 
 // checkUnused returns ErrBlocked until the GC safe point has reached the timestamp since. Until then, older snapshots

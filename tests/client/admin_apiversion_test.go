@@ -1,0 +1,110 @@
+package client_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// runAfterGC runs f with a client of a keyspace. GC has passed the timestamp unused, but not the timestamp to.
+func runAfterGC(
+	t *testing.T, api sim.API, f func(ctx context.Context, a *app.Admin, w *sim.World, unused, to ports.Timestamp),
+) {
+	cfg := sim.Config{API: api, Keyspaces: testKeyspaces()}
+	runTask(t, cfg, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
+		unused, err := db.Timestamp(ctx)
+		require.NoError(t, err)
+		task.Sleep(2 * time.Minute)
+		require.NoError(t, errorOf(db.Admin().GC(ctx, time.Minute)))
+		to, err := db.Timestamp(ctx)
+		require.NoError(t, err)
+		f(ctx, db.Admin(), w, unused, to)
+	}, app.WithKeyspace("app"))
+}
+
+func requireWrongAPIVersion(t *testing.T, err error) {
+	t.Helper()
+	require.ErrorIs(t, err, app.ErrRejected)
+	require.ErrorContains(t, err, "WithKeyspace needs storage.api-version 2")
+	require.Equal(t, app.NotApplied, app.OutcomeOf(err))
+}
+
+func requireNoBarrier(ctx context.Context, t *testing.T, a *app.Admin) {
+	t.Helper()
+	state, err := a.GCState(ctx)
+	require.NoError(t, err)
+	require.Empty(t, state.Barriers)
+}
+
+// stopFlashback runs a flashback until it has closed its regions, and returns its job.
+func stopFlashback(ctx context.Context, t *testing.T, a *app.Admin, to ports.Timestamp) (job app.FlashbackJob) {
+	stopped := errors.New("stopped")
+	_, err := a.Flashback(ctx, adminRange, to, func(saved app.FlashbackJob) error {
+		job = saved
+		if job.Phase == app.FlashbackFinishing {
+			return stopped
+		}
+		return nil
+	})
+	require.ErrorIs(t, err, stopped)
+	return job
+}
+
+func discardJob(app.FlashbackJob) error { return nil }
+
+func TestRangeJobsInAKeyspaceFailWithAPIVersion1(t *testing.T) {
+	t.Parallel()
+	for _, api := range []sim.API{sim.APIV1, sim.APIV1TTL} {
+		runAfterGC(t, api, func(ctx context.Context, a *app.Admin, _ *sim.World, unused, to ports.Timestamp) {
+			for _, r := range []app.KeyRange{adminRange, {}} {
+				requireWrongAPIVersion(t, errorOf(a.DeleteRange(ctx, r)))
+				requireWrongAPIVersion(t, errorOf(a.Flashback(ctx, r, to, discardJob)))
+				requireWrongAPIVersion(t, a.DestroyRange(ctx, r))
+				requireWrongAPIVersion(t, a.DestroyRange(ctx, r, app.UnusedSince(unused)))
+			}
+			requireNoBarrier(ctx, t, a)
+		})
+	}
+}
+
+// Earlier releases have started such jobs, whose barriers stop GC.
+func TestFlashbackInAKeyspaceCanBeCancelledWithAPIVersion1(t *testing.T) {
+	t.Parallel()
+	runAfterGC(t, sim.APIV1, func(ctx context.Context, a *app.Admin, w *sim.World, _, to ports.Timestamp) {
+		remove := w.Intercept(ports.VerbGet, func(x *sim.Exchange) { x.Answer(&ports.GetReply{NotFound: true}) })
+		job := stopFlashback(ctx, t, a, to)
+		remove()
+		requireWrongAPIVersion(t, errorOf(a.ResumeFlashback(ctx, job)))
+		require.NoError(t, a.CancelFlashback(ctx, job.Range, job.StartTS))
+		requireNoBarrier(ctx, t, a)
+	})
+}
+
+func TestClosedRegionPassesTheCheckOfTheAPIVersion(t *testing.T) {
+	t.Parallel()
+	runAfterGC(t, sim.APIV2, func(ctx context.Context, a *app.Admin, _ *sim.World, _, to ports.Timestamp) {
+		job := stopFlashback(ctx, t, a, to)
+		require.NoError(t, errorOf(a.ResumeFlashback(ctx, job)))
+		requireNoBarrier(ctx, t, a)
+	})
+}
+
+func TestRangeJobsStopIfTheAPIVersionIsUnknown(t *testing.T) {
+	t.Parallel()
+	runAfterGC(t, sim.APIV2, func(ctx context.Context, a *app.Admin, w *sim.World, unused, to ports.Timestamp) {
+		remove := w.Intercept(ports.VerbGet, (*sim.Exchange).AnswerMalformed)
+		require.Error(t, errorOf(a.Flashback(ctx, adminRange, to, discardJob)))
+		require.Error(t, a.DestroyRange(ctx, adminRange, app.UnusedSince(unused)))
+		require.ErrorIs(t, a.DestroyRange(ctx, adminRange), app.ErrBlocked, "the first call needs only PD")
+		remove()
+		require.NoError(t, errorOf(a.Flashback(ctx, adminRange, to, discardJob)))
+		require.NoError(t, a.DestroyRange(ctx, adminRange, app.UnusedSince(unused)))
+	})
+}
