@@ -39,7 +39,8 @@ func flashbackCommand(t *target) *cobra.Command {
 		Long: "Restore the keys of a range to the values that they had at an earlier time, for example after a\n" +
 			"mistake. The range rejects reads and writes until the flashback has ended. The job is saved to a\n" +
 			"file first: if the command stops early, run it with only --job to resume. GC is blocked in the whole\n" +
-			"cluster until the flashback has ended.\n\n" +
+			"cluster until the flashback has ended. A cluster with keyspaces, even with only DEFAULT, needs\n" +
+			"--keyspace or --all-keyspaces.\n\n" +
 			"First stop everything that writes or locks keys of the range. Shared locks that are taken while the\n" +
 			"flashback starts can crash stores, and a transaction that commits then can lose writes, even outside\n" +
 			"the range. The command fails if it finds shared locks of running transactions.\n\n" +
@@ -133,6 +134,9 @@ func (f *flashbackFlags) begin(t *target) (flashbackRun, error) {
 		return nil, usageError("--job: " + err.Error())
 	}
 	return func(ctx context.Context, db *tikvx.Client) (tikvx.RangeReport, error) {
+		if err := f.requireScope(ctx, db, t, r); err != nil {
+			return tikvx.RangeReport{}, err
+		}
 		where, err := f.bounds.scope(ctx, db, t)
 		if err != nil {
 			return tikvx.RangeReport{}, err
@@ -142,10 +146,7 @@ func (f *flashbackFlags) begin(t *target) (flashbackRun, error) {
 			return tikvx.RangeReport{}, err
 		}
 		if !f.yes {
-			what := "lock " + t.allKeys(false) + f.bounds.keys.describeRange(r) + where +
-				", and undo what was written since " + formatTime(at)
-			what += " (whatever writes or locks these keys must be stopped, or stores can crash)"
-			if err := t.confirm(ctx, what); err != nil {
+			if err := t.confirm(ctx, f.describe(t, r, where, at)); err != nil {
 				return tikvx.RangeReport{}, err
 			}
 		}
@@ -155,6 +156,32 @@ func (f *flashbackFlags) begin(t *target) (flashbackRun, error) {
 		report, err := db.Admin().Flashback(ctx, r, at, storeJob(f.path, &last), watch, f.parallel.option())
 		return report, f.markEnded(last, err)
 	}, nil
+}
+
+// requireScope rejects a flashback of r without --keyspace or --all-keyspaces if the cluster uses keyspaces, even only
+// the default one. The stores would restore TiDB's keys in r, and not those of a keyspace.
+func (f *flashbackFlags) requireScope(ctx context.Context, db *tikvx.Client, t *target, r tikvx.KeyRange) error {
+	if t.keyspace != "" || f.bounds.allKeyspaces {
+		return nil
+	}
+	switch uses, err := t.usesKeyspaces(ctx, db, probeKey(r.Start, false)); {
+	case err != nil:
+		t.note("nothing was changed: the read that checks for keyspaces has failed")
+		return err
+	case uses:
+		return usageError("the cluster has keyspaces: " + selectKeyspaces)
+	}
+	return nil
+}
+
+// describe says what a flashback of r will do, for the confirmation prompt. where is the result of [rangeFlags.scope].
+func (f *flashbackFlags) describe(t *target, r tikvx.KeyRange, where string, at tikvx.Timestamp) string {
+	keys := t.allKeys(false)
+	if f.bounds.allKeyspaces {
+		keys = allTxnKeys // the keyspaces' raw keys are not restored
+	}
+	return "lock " + keys + f.bounds.keys.describeRange(r) + where + ", and undo what was written since " +
+		formatTime(at) + " (whatever writes or locks these keys must be stopped, or stores can crash)"
 }
 
 func (f *flashbackFlags) resume(t *target, stored []byte) (flashbackRun, error) {

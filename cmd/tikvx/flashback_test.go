@@ -13,14 +13,20 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 )
 
+// timestamp returns a new timestamp from the cluster's PD.
+func (u cli) timestamp() tikvx.Timestamp {
+	u.t.Helper()
+	db, err := tikvx.Open(u.t.Context(), []string{u.pd})
+	require.NoError(u.t, err)
+	ts, err := db.Timestamp(u.t.Context())
+	require.NoError(u.t, errors.Join(err, db.Close(u.t.Context())))
+	return ts
+}
+
 func TestFlashbackRestoresOldValues(t *testing.T) {
 	u := cli{t: t, pd: cluster(t, sim.Config{})}
 	u.expect("", "put", "a", "old")
-	db, err := tikvx.Open(t.Context(), []string{u.pd})
-	require.NoError(t, err)
-	to, err := db.Timestamp(t.Context())
-	require.NoError(t, err)
-	require.NoError(t, db.Close(t.Context()))
+	to := u.timestamp()
 	u.expect("", "put", "a", "new")
 	u.expect("", "put", "b", "new")
 	file := filepath.Join(t.TempDir(), "job.json")
@@ -47,20 +53,21 @@ func TestFlashbackRestoresOldValues(t *testing.T) {
 	}
 }
 
-// startUnfinishedFlashback starts a flashback of the prefix "a", and interrupts it after it has locked its range. At
-// the flashback's timestamp the key a has the value "old".
-func startUnfinishedFlashback(u cli) (file string, job tikvx.FlashbackJob) {
+// startUnfinishedFlashback starts a flashback of a prefix, and interrupts it after it has locked its range. At
+// the flashback's timestamp the prefix is a key with the value "old".
+func startUnfinishedFlashback(u cli, prefix string) (file string, job tikvx.FlashbackJob) {
 	t := u.t
 	t.Helper()
-	u.expect("", "put", "a", "old")
+	u.expect("", "put", prefix, "old")
 	db, err := tikvx.Open(t.Context(), []string{u.pd})
 	require.NoError(t, err)
 	to, err := db.Timestamp(t.Context())
 	require.NoError(t, err)
-	u.expect("", "put", "a", "new")
+	u.expect("", "put", prefix, "new")
 	file = filepath.Join(t.TempDir(), "job.json")
 	died := errors.New("the process has died")
-	_, err = db.Admin().Flashback(t.Context(), tikvx.PrefixRange([]byte("a")), to, func(j tikvx.FlashbackJob) error {
+	keys := tikvx.PrefixRange([]byte(prefix))
+	_, err = db.Admin().Flashback(t.Context(), keys, to, func(j tikvx.FlashbackJob) error {
 		if j.CommitTS != 0 {
 			return died
 		}
@@ -74,7 +81,7 @@ func startUnfinishedFlashback(u cli) (file string, job tikvx.FlashbackJob) {
 // A stored job is not resumed if the flags specify a different range.
 func TestFlashbackRejectsAnotherRange(t *testing.T) {
 	u := cli{t: t, pd: cluster(t, sim.Config{})}
-	file, _ := startUnfinishedFlashback(u)
+	file, _ := startUnfinishedFlashback(u, "a")
 	requireRejected := func(args ...string) {
 		status, _, stderr := call(t, append(args, "--job", file, "--pd", u.pd)...)
 		require.Equal(t, statusUsage, status, "%q", args)
@@ -92,7 +99,7 @@ func TestFlashbackRejectsAnotherRange(t *testing.T) {
 // a hint to cancel it.
 func TestDeletingFlashbackBarrierWarns(t *testing.T) {
 	u := cli{t: t, pd: cluster(t, sim.Config{})}
-	file, job := startUnfinishedFlashback(u)
+	file, job := startUnfinishedFlashback(u, "a")
 	_, out, _ := call(t, "barriers", "--pd", u.pd)
 	name := regexp.MustCompile(`flashback-(\d+)\S*`).FindStringSubmatch(out)
 	require.Equal(t, fmt.Sprint(uint64(job.StartTS)), name[1], "the first number is that of the flashback")

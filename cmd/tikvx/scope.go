@@ -9,6 +9,13 @@ import (
 	"github.com/tikvx/tikvx/core/key"
 )
 
+const (
+	// selectKeyspaces is the remedy for a command that would act across keyspaces.
+	selectKeyspaces = "select one with --keyspace, or all of them with --all-keyspaces"
+	// allTxnKeys names the keys in the prompt of a command that leaves raw keys alone.
+	allTxnKeys = "all transactional keys "
+)
+
 // scope describes the cluster and keyspace of the range, for a confirmation prompt. For a command that the stores would
 // execute across keyspaces, scope fails without --keyspace or --all-keyspaces.
 func (r *rangeFlags) scope(ctx context.Context, db *tikvx.Client, t *target) (string, error) {
@@ -33,8 +40,7 @@ func (r *rangeFlags) scopeAcrossKeyspaces(ctx context.Context, db *tikvx.Client,
 	}
 	listed := slices.ContainsFunc(list, isNotDefault)
 	if listed && !r.allKeyspaces {
-		return "", usageError("the cluster has several keyspaces: select one with --keyspace, " +
-			"or all of them with --all-keyspaces")
+		return "", usageError("the cluster has several keyspaces: " + selectKeyspaces)
 	}
 	uses, err := t.seemsToUseKeyspaces(ctx, db)
 	if err != nil { // the probe only words the prompt
@@ -78,7 +84,7 @@ func (t *target) allKeys(raw bool) string {
 	case raw:
 		return "all raw keys "
 	case t.keyspace != "":
-		return "all transactional keys "
+		return allTxnKeys
 	}
 	return "all keys "
 }

@@ -114,7 +114,7 @@ func TestDeleteRangeWithoutListOfKeyspaces(t *testing.T) {
 }
 
 // PD's list would permit the deletion with version 2, and demand a useless --keyspace with version 1.
-func TestDeleteRangeStopsIfProbeFails(t *testing.T) {
+func TestRangeCommandsStopIfProbeFails(t *testing.T) {
 	t.Parallel()
 	for _, api := range []sim.API{sim.APIV1, sim.APIV2} {
 		world, err := sim.New(sim.Config{API: api})
@@ -128,11 +128,84 @@ func TestDeleteRangeStopsIfProbeFails(t *testing.T) {
 			u.createShop()
 		}
 		u.expect("", "put", "tmp/1", "kept")
-		status, _, stderr := call(t, "delete-range", "--prefix", "tmp/", "--yes", "--pd", u.pd)
-		require.NotEqual(t, statusOK, status, stderr)
-		require.Contains(t, stderr, "the read that checks for keyspaces has failed")
+		file := filepath.Join(t.TempDir(), "job.json")
+		for _, args := range [][]string{{"delete-range"}, {"flashback", "--at", "0s", "--job", file}} {
+			status, _, stderr := call(t, append(args, "--prefix", "tmp/", "--yes", "--pd", u.pd)...)
+			require.NotEqual(t, statusOK, status, stderr)
+			require.Contains(t, stderr, "the read that checks for keyspaces has failed")
+		}
 		u.expect("kept", "get", "tmp/1")
 	}
+}
+
+func TestRangeCommandsRejectAKeyspaceWithAPIVersion1(t *testing.T) {
+	t.Parallel()
+	u := cli{t: t, pd: cluster(t, sim.Config{API: sim.APIV1})}
+	u.expect("", "put", "tmp/1", "kept")
+	file := filepath.Join(t.TempDir(), "job.json")
+	for _, args := range [][]string{
+		{"delete-range"}, {"flashback", "--at", "0s", "--job", file},
+		{"destroy-range"}, {"destroy-range", "--unused-since", "0s"},
+	} {
+		status, out, stderr := call(t,
+			append(args, "--keyspace", defaultKeyspace, "--prefix", "tmp/", "--yes", "--json", "--pd", u.pd)...)
+		require.Equal(t, statusFailed, status, args)
+		require.Contains(t, stderr, "--keyspace needs storage.api-version 2")
+		require.Empty(t, out)
+	}
+	require.NoFileExists(t, file)
+	u.expect("", "barriers")
+}
+
+// The key tmp/1 exists twice with API version 2: in the default keyspace, and as one of TiDB's keys.
+func TestFlashbackNeedsAScopeWithOnlyTheDefaultKeyspace(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		api             sim.API
+		flags           string
+		status          int
+		outside, inside string
+	}{
+		{sim.APIV2, "--prefix tmp/", statusUsage, "new", "new"},
+		{sim.APIV2, "--all", statusUsage, "new", "new"},
+		{sim.APIV2, "--prefix tmp/ --keyspace DEFAULT", statusOK, "new", "old"},
+		{sim.APIV2, "--prefix tmp/ --all-keyspaces", statusOK, "old", "new"},
+		{sim.APIV2, "--all --all-keyspaces", statusOK, "old", "old"},
+		{sim.APIAny, "--prefix tmp/", statusOK, "old", "new"},
+		{sim.APIV1, "--prefix tmp/", statusOK, "old", ""},
+		{sim.APIV1, "--prefix tmp/ --all-keyspaces", statusOK, "old", ""},
+	} {
+		u := cli{t: t, pd: cluster(t, sim.Config{API: c.api})}
+		put := func(value string) {
+			u.expect("", "put", "tmp/1", value)
+			if c.inside != "" {
+				u.expect("", "put", "tmp/1", value, "--keyspace", defaultKeyspace)
+			}
+		}
+		put("old")
+		at := u.timestamp()
+		put("new")
+		args := strings.Fields(fmt.Sprintf("flashback --yes --at %d --pd %s %s", uint64(at), u.pd, c.flags))
+		status, _, stderr := call(t, append(args, "--job", filepath.Join(t.TempDir(), "job.json"))...)
+		require.Equal(t, c.status, status, "%v: %s", c, stderr)
+		require.Equal(t, c.status == statusUsage, strings.Contains(stderr, selectKeyspaces), stderr)
+		u.expect(c.outside, "get", "tmp/1")
+		if c.inside != "" {
+			u.expect(c.inside, "get", "tmp/1", "--keyspace", defaultKeyspace)
+		}
+	}
+}
+
+// A job without a keyspace does not need --all-keyspaces again.
+func TestStartedFlashbackNeedsNoScope(t *testing.T) {
+	t.Parallel()
+	u := cli{t: t, pd: cluster(t, sim.Config{API: sim.APIV2})}
+	_, job := startUnfinishedFlashback(u, "tmp")
+	u.expect("", "flashback", "--cancel", fmt.Sprint(uint64(job.StartTS)), "--all", "--yes")
+	file, _ := startUnfinishedFlashback(u, "tmp")
+	u.expect("", "flashback", "--job", file)
+	u.expect("", "flashback", "--job", file, "--end")
+	u.expect("old", "get", "tmp")
 }
 
 func TestPromptsNameWhatTheCommandReaches(t *testing.T) {
@@ -148,6 +221,9 @@ func TestPromptsNameWhatTheCommandReaches(t *testing.T) {
 		destroy + "--all-keyspaces --prefix tmp/":   "do not apply within each keyspace",
 		flashback + "--all-keyspaces --prefix tmp/": "do not apply within each keyspace",
 		flashback + "--all-keyspaces --all":         "and in TiDB's data outside them",
+
+		flashback + "--all --all-keyspaces": "lock all transactional keys from",
+		destroy + "--all --all-keyspaces":   "destroy all keys from", // it also removes raw keys
 
 		flashback + "--all-keyspaces --from a --to x1":                 "and in TiDB's data outside them",
 		destroy + "--all-keyspaces --from v --to x1":                   "in all keyspaces of",
