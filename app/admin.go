@@ -200,12 +200,9 @@ func (a *Admin) checkAPIVersion(ctx context.Context, op string, r KeyRange) erro
 	if len(first) == 0 {
 		first = key.First()
 	}
-	spec := admin.InspectSpec{Verb: ports.VerbGet, Range: SingleKey(first), MaxTS: 1} // no version is that old
-	err := a.inspect(ctx, op, spec, func(*admin.Inspect) {})
-	if isClosedRegion(err) {
-		return nil // a store checks the version before the region's state
-	}
-	return err
+	// A read at timestamp 1 returns no value, and is served even by a region that a flashback has closed.
+	spec := admin.InspectSpec{Verb: ports.VerbGet, Range: SingleKey(first), MaxTS: 1}
+	return a.inspect(ctx, op, spec, func(*admin.Inspect) {})
 }
 
 // invalidTimestampText rejects a timestamp that PD cannot have allocated.
