@@ -45,7 +45,8 @@ const (
 // Without Overwrite and Replace, every key that exists in the range must have the value that the input gives it.
 // Otherwise Load fails with a [*NotEmptyError] before the first write. An interrupted load has written only keys with
 // the input's values, even if its process was killed, so repeating the call finishes the load. Load keeps no state of
-// its own.
+// its own. Unless it is Atomic, it checks an existing key only once, before Confirm, and does not notice if the key
+// changes or expires afterwards.
 //
 // A transactional key that another client creates during the load is not overwritten either: the load ends with a
 // NotEmptyError. Raw writes are unconditional, and have no such protection. Only values are compared, so without
@@ -117,7 +118,9 @@ type loader struct {
 	reopen func() (dumpfile.Source, error)
 	// found has the pairs of the input that already exist in the cluster.
 	found foundPairs
-	waves splitWaves
+	// rangeHadKeys is set if a comparison has found any key in the range.
+	rangeHadKeys bool
+	waves        splitWaves
 	// storesHaveTTLs is set if checkTTLs has found stores with enable-ttl.
 	storesHaveTTLs bool
 	// seesVersions is set if raw scans return the versions of transactional keys.

@@ -23,6 +23,7 @@ func (l *loader) checkRange(
 	pages := l.readStored(ctx)
 	defer pages.Close()
 	stored, err := pages.Next()
+	l.rangeHadKeys = len(stored) > 0
 	if err != nil || len(stored) == 0 || l.opts.Overwrite {
 		return err
 	}

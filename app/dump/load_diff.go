@@ -97,6 +97,7 @@ func (d *differ) fill() (err error) {
 	}
 	d.stored, err = d.pages.Next()
 	d.hasExpiry = false
+	d.loader.rangeHadKeys = d.loader.rangeHadKeys || len(d.stored) > 0
 	return err
 }
 

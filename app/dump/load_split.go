@@ -108,20 +108,16 @@ func (l *loader) splitWave(ctx context.Context, position int64) {
 		keys = append(keys, w.keys[0].key)
 		w.keys = w.keys[1:]
 	}
-	end := l.report.Range.End
-	if len(w.keys) > 0 {
-		end = w.keys[0].key
-	}
-	if err := l.splitAndScatter(ctx, keys, end); err != nil && ctx.Err() == nil && !w.hasWarned {
+	if err := l.splitAndScatter(ctx, keys); err != nil && ctx.Err() == nil && !w.hasWarned {
 		w.hasWarned = true
 		l.warn(fmt.Errorf("the range could not be split and scattered, so the load may be slower: %w", err))
 	}
 }
 
-// splitAndScatter splits regions at keys, of which the last one's region ends at end. It scatters only the regions that
-// are nearly empty, because moving data is expensive.
-func (l *loader) splitAndScatter(ctx context.Context, keys [][]byte, end []byte) error {
-	isEmpty, scanErr := l.findNearlyEmpty(ctx, slices.Concat(keys, [][]byte{end}))
+// splitAndScatter splits regions at the keys of a wave. It scatters only the regions that are nearly empty, because
+// moving data is expensive.
+func (l *loader) splitAndScatter(ctx context.Context, keys [][]byte) error {
+	isEmpty, scanErr := l.findNearlyEmpty(ctx, keys)
 	var filled, empty [][]byte
 	for i, k := range keys {
 		if isEmpty[i] {
@@ -142,18 +138,25 @@ func (l *loader) splitAndScatter(ctx context.Context, keys [][]byte, end []byte)
 	return cmp.Or(splitErr, splitAt(empty, app.ScatterWithoutWaiting(), app.ScatterGroup(scatterGroup)), scanErr)
 }
 
-// findNearlyEmpty reports for each range between two consecutive bounds whether it is nearly empty. After an error, the
-// ranges that it has not read count as filled.
-func (l *loader) findNearlyEmpty(ctx context.Context, bounds [][]byte) ([]bool, error) {
+// findNearlyEmpty reports for each key of a wave whether its region will be nearly empty. A region that it has not read
+// counts as filled: that is so after an error, and for the last region before another wave, whose end is unknown.
+func (l *loader) findNearlyEmpty(ctx context.Context, keys [][]byte) ([]bool, error) {
+	if !l.rangeHadKeys {
+		return slices.Repeat([]bool{true}, len(keys)), nil
+	}
+	bounds := keys
+	if len(l.waves.keys) == 0 {
+		bounds = append(slices.Clip(keys), l.report.Range.End)
+	}
 	maxKeys := int(min(l.waves.stride/l.meanPairSize()/nearlyEmptyShare, nearlyEmptyKeys))
-	isEmpty := make([]bool, len(bounds)-1)
+	isEmpty := make([]bool, len(keys))
 	ctx, fail := rangeread.WithFailure(ctx)
 	defer fail(nil)
 	scan := l.newScan()
 	var tasks sync.WaitGroup
-	for first := range min(l.writers(), len(isEmpty)) {
+	for first := range min(l.writers(), len(bounds)-1) {
 		rangeread.AccessOf(l.db).Driver().Go(&tasks, func() {
-			for i := first; i < len(isEmpty); i += l.writers() {
+			for i := first; i < len(bounds)-1; i += l.writers() {
 				n, err := countKeys(ctx, scan, app.KeyRange{Start: bounds[i], End: bounds[i+1]}, maxKeys+1)
 				if err != nil {
 					fail(err)

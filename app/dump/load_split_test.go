@@ -122,6 +122,22 @@ func TestOnlyNearlyEmptyRegionsAreScattered(t *testing.T) {
 	}
 }
 
+// The last region of a wave extends to the end of an existing region.
+func TestWaveDoesNotScatterTheDataAfterIt(t *testing.T) {
+	simulate(t, sim.Config{}, 1, func(w *simtest.World, db *app.Client) {
+		store(w, db, false, sized(250, 300))
+		scattered := 0
+		onScatter(w, func(first int) {
+			scattered++
+			require.Less(w, first, 250)
+			require.NotEqual(w, 192, first, "the first wave ends here")
+		})
+		_, err := Load(w.Context(), db, file(rowsOf(sized(0, 300))), LoadOptions{RegionSize: 4 * pairSize, Parallel: 1})
+		w.NoErr(err)
+		require.Equal(w, 60, scattered)
+	})
+}
+
 func TestLoadBesideOneKeyUsesAllStores(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db, wall, err := embed.Open(sim.Config{Stores: 12})

@@ -114,6 +114,11 @@ func (p *writerPool) partSize(size int64) int {
 // assign waits for an idle writer, and passes part to it. Meanwhile it reports the progress of the writers.
 func (p *writerPool) assign(part chan []dumpfile.Pair) {
 	for p.stopped.Err() == nil {
+		select { // an idle writer goes first, because a random choice would keep simulated runs from repeating
+		case p.parts <- part:
+			return
+		default:
+		}
 		select {
 		case p.parts <- part:
 			return

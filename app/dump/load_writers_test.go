@@ -2,6 +2,7 @@ package dump
 
 import (
 	"context"
+	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -89,18 +90,23 @@ func TestKilledLoadWithTemporaryFilesIsFinishedByRepeatingIt(t *testing.T) {
 	require.Empty(t, left)
 }
 
-func TestLoadWithTemporaryFilesRepeats(t *testing.T) {
-	text, opts := rowsOf(sized(0, spooledPairs)), spooled(LoadOptions{}, t.TempDir())
-	hashes := map[uint64]bool{}
-	for range 3 {
-		result := simtest.Try(t, sim.Config{}, 1, func(w *simtest.World, db *app.Client) {
-			_, err := Load(w.Context(), db, file(text), opts)
-			w.NoErr(err)
-		})
-		require.Empty(t, result.Failures)
-		hashes[result.Hash] = true
+// The callback calls the client, so that writers become idle while it runs.
+func TestSimulatedLoadRepeats(t *testing.T) {
+	text := rowsOf(sized(0, 200))
+	for _, regionSize := range []int64{-1, 1 << 20} { // without and with temporary files
+		opts, hashes := spooled(LoadOptions{}, t.TempDir()), map[uint64]bool{}
+		opts.RegionSize = regionSize
+		for range 3 {
+			result := simtest.Try(t, sim.Config{}, 1, func(w *simtest.World, db *app.Client) {
+				opts.OnProgress = func(r LoadReport) { store(w, db, false, data{"progress": fmt.Sprint(r.Written)}) }
+				_, err := Load(w.Context(), db, file(text), opts)
+				w.NoErr(err)
+			})
+			require.Empty(t, result.Failures)
+			hashes[result.Hash] = true
+		}
+		require.Len(t, hashes, 1)
 	}
-	require.Len(t, hashes, 1)
 }
 
 func TestPartsGrowWithTheRegions(t *testing.T) {

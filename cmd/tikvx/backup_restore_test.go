@@ -65,20 +65,23 @@ func TestBackupChangesFindsTheCommitThatRestoreUndoes(t *testing.T) {
 func TestBackupRestoresRangesConcurrentlyAtOneTime(t *testing.T) {
 	t.Parallel()
 	f := newBackupFixture(t, sim.Config{})
-	moment := f.record()
-	f.expectWithInput("key,value\nuser/0,x\nuser/2,x\nuser/4,x", "loaded 3 keys\n", "load", "--overwrite")
-	f.expect("", "del", "user/3")
+	f.expectWithInput("key,value\na,1\nm,2\nz,3", "loaded 3 keys\n", "load")
+	_, stop := f.start("--all", "--every", "1h")
+	f.expect("", "put", "b", "4")
+	moment := f.now()
+	f.expectWithInput("key,value\na,x\nc,x\nn,x\nz,x", "loaded 4 keys\n", "load", "--overwrite")
+	f.expect("", "del", "m")
+	stop()
 	var machines sync.WaitGroup
-	for _, bounds := range [][2]string{{"user/", "user/2"}, {"user/2", "user/3"}, {"user/3", "user0"}} {
+	for _, bound := range []string{"--to", "--from"} {
 		machines.Go(func() {
-			status, _, stderr := call(t, "backup", "restore", f.dir, "--at", moment, "--from", bounds[0], "--to", bounds[1],
-				"--yes", "--pd", f.pd)
+			status, _, stderr := call(t, "backup", "restore", f.dir, "--at", moment, bound, "m", "--yes", "--pd", f.pd)
 			assert.Zero(t, status, stderr)
 			assert.Contains(t, stderr, " at timestamp "+moment)
 		})
 	}
 	machines.Wait()
-	f.expect("other\t0\nuser/1\ta\nuser/2\tb\nuser/3\tc\n", "scan")
+	f.expect("a\t1\nb\t4\nm\t2\nz\t3\n", "scan")
 }
 
 func TestAdviceAfterAFailedRestoreCanSucceed(t *testing.T) {
