@@ -123,6 +123,7 @@ func (p *writerPool) assign(part chan []dumpfile.Pair) {
 		case p.parts <- part:
 			return
 		case <-p.advanced:
+			rangeread.AccessOf(p.db).Driver().AwaitTurn() // in a simulation, the writer must not go on meanwhile
 			p.progress()
 		case <-p.stopped.Done():
 		}

@@ -90,22 +90,28 @@ func TestKilledLoadWithTemporaryFilesIsFinishedByRepeatingIt(t *testing.T) {
 	require.Empty(t, left)
 }
 
-// The callback calls the client, so that writers become idle while it runs.
+// Some reports call the client, so that writers become idle meanwhile.
 func TestSimulatedLoadRepeats(t *testing.T) {
 	text := rowsOf(sized(0, 200))
 	for _, regionSize := range []int64{-1, 1 << 20} { // without and with temporary files
-		opts, hashes := spooled(LoadOptions{}, t.TempDir()), map[uint64]bool{}
+		opts, runs := spooled(LoadOptions{}, t.TempDir()), map[string]bool{}
 		opts.RegionSize = regionSize
 		for range 3 {
+			var written []int64
 			result := simtest.Try(t, sim.Config{}, 1, func(w *simtest.World, db *app.Client) {
-				opts.OnProgress = func(r LoadReport) { store(w, db, false, data{"progress": fmt.Sprint(r.Written)}) }
+				opts.OnProgress = func(r LoadReport) {
+					written = append(written, r.Written)
+					if r.Written > 100 {
+						store(w, db, false, data{"progress": fmt.Sprint(r.Written)})
+					}
+				}
 				_, err := Load(w.Context(), db, file(text), opts)
 				w.NoErr(err)
 			})
 			require.Empty(t, result.Failures)
-			hashes[result.Hash] = true
+			runs[fmt.Sprint(result.Hash, written)] = true
 		}
-		require.Len(t, hashes, 1)
+		require.Len(t, runs, 1)
 	}
 }
 
