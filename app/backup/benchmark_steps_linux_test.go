@@ -16,6 +16,7 @@ import (
 	"sort"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -103,6 +104,8 @@ type goroutineMeter struct {
 	busiest time.Duration
 }
 
+func newGoroutineMeter() *goroutineMeter { return &goroutineMeter{first: map[int]time.Duration{}} }
+
 // sample locks the goroutine to its thread for the rest of its life.
 func (m *goroutineMeter) sample() {
 	const rusageThread = 1
@@ -159,7 +162,7 @@ type stepFunc func(*testing.B, *goroutineMeter)
 // measure runs a step and reports its costs. In a CPU profile, the step's goroutines have the label "step".
 func measure(b *testing.B, run stepFunc) {
 	resetPeakMemory(b)
-	meter := &goroutineMeter{first: map[int]time.Duration{}}
+	meter := newGoroutineMeter()
 	b.ResetTimer()
 	before := cpuTime(syscall.RUSAGE_SELF)
 	pprof.Do(b.Context(), pprof.Labels("step", b.Name()), func(context.Context) {
@@ -203,33 +206,44 @@ func (s *steps) load(b *testing.B, path string, opts dump.LoadOptions) {
 }
 
 // takeBase runs a backup until it has published a base.
-func (s *steps) takeBase(b *testing.B, dir string, meter *goroutineMeter) {
+func takeBase(b *testing.B, db *app.Client, dir string, meter *goroutineMeter) {
 	ctx, stop := context.WithCancel(b.Context())
 	defer stop()
 	work, abort := context.WithCancel(b.Context())
 	defer abort()
 	opts := Options{Range: generatedKeys, Every: time.Hour, DumpEvery: 1, Keep: time.Millisecond}
+	var gaps atomic.Int64
 	opts.OnProgress = func(p Progress) {
+		gaps.Store(p.Gaps)
 		if p.Dumps > 0 {
 			stop()
 		}
 	}
-	s.withClient(b, func(db *app.Client) {
-		r := runner{
-			db: db, disk: meteredDisk{newOSDisk(dir), meter}, opts: opts, clock: time.Now,
-			segmentSize: maxSegment, watchBuffer: app.DefaultWatchBuffer, backlogAge: backlogAge,
-		}
-		require.NoError(b, r.run(ctx, work, abort))
-	})
+	r := runner{
+		db: db, disk: meteredDisk{newOSDisk(dir), meter}, opts: opts, clock: time.Now,
+		segmentSize: maxSegment, watchBuffer: app.DefaultWatchBuffer, backlogAge: backlogAge,
+	}
+	require.NoError(b, r.run(ctx, work, abort))
+	require.Zero(b, gaps.Load(), "a base after a gap is not checked")
 }
 
-// takeLaterBase includes the comparison with the previous base, and the verification of that base, which precedes the
-// deletion of an expired one.
-func (s *steps) takeLaterBase(b *testing.B, meter *goroutineMeter) {
-	expired := filepath.Join(s.folder, baseAt(1).name()) // it is not read
-	require.NoError(b, os.WriteFile(expired, nil, 0o600))
-	s.takeBase(b, s.folder, meter)
-	require.NoFileExists(b, expired)
+func (s *steps) takeFirstBase(b *testing.B, dir string, meter *goroutineMeter) {
+	s.withClient(b, func(db *app.Client) { takeBase(b, db, dir, meter) })
+}
+
+// measureLaterBase includes the comparison with the previous base, and the verification of that base, which precedes
+// the deletion of an expired one.
+func (s *steps) measureLaterBase(b *testing.B) {
+	dir := b.TempDir()
+	expired := filepath.Join(dir, baseAt(1).name()) // it is not read
+	s.withClient(b, func(db *app.Client) {
+		takeBase(b, db, dir, newGoroutineMeter())
+		measure(b, func(b *testing.B, meter *goroutineMeter) {
+			require.NoError(b, os.WriteFile(expired, nil, 0o600))
+			takeBase(b, db, dir, meter)
+			require.NoFileExists(b, expired)
+		})
+	})
 }
 
 func (s *steps) writeExport(b *testing.B, _ *goroutineMeter) {
@@ -248,7 +262,7 @@ func (s *steps) run(b *testing.B) {
 	add := func(name, needs string, create, run stepFunc) {
 		b.Run(name, func(b *testing.B) {
 			if _, err := os.Stat(needs); create != nil && err != nil {
-				create(b, &goroutineMeter{first: map[int]time.Duration{}})
+				create(b, newGoroutineMeter())
 			}
 			measure(b, run)
 		})
@@ -262,15 +276,15 @@ func (s *steps) run(b *testing.B) {
 			s.load(b, s.export, dump.LoadOptions{Replace: true, DryRun: isDryRun})
 		}
 	}
-	createFolder := func(b *testing.B, m *goroutineMeter) { s.takeBase(b, s.folder, m) }
+	createFolder := func(b *testing.B, m *goroutineMeter) { s.takeFirstBase(b, s.folder, m) }
 	add("dump", "", nil, s.writeDump)
 	add("verify", s.dump, s.writeDump, load(dump.LoadOptions{DryRun: true}))
 	add("load", s.dump, s.writeDump, load(dump.LoadOptions{}))
-	add("first-base", "", nil, func(b *testing.B, m *goroutineMeter) { s.takeBase(b, b.TempDir(), m) })
+	add("first-base", "", nil, func(b *testing.B, m *goroutineMeter) { s.takeFirstBase(b, b.TempDir(), m) })
+	b.Run("later-base", s.measureLaterBase)
 	add("export", s.folder, createFolder, s.writeExport)
 	add("restore-plan", s.folder, createFolder, restore(true))
 	add("restore", s.folder, createFolder, restore(false))
-	add("later-base", s.folder, createFolder, s.takeLaterBase)
 }
 
 // BenchmarkSteps measures dumps, loads, bases and restores against stores that cost nothing, and without gRPC. Run it
