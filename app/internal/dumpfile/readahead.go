@@ -13,8 +13,9 @@ const (
 	// serialBytes is the start of an input that is not decoded concurrently. Most files are shorter, and many readers
 	// need only the first line.
 	serialBytes = 256 << 10
-	// bytesPerPiece is the memory that a queue may take for each piece that it may hold.
+	// A queue is full once it takes bytesPerPiece of memory for each piece that it may hold, or maxQueueBytes.
 	bytesPerPiece = 1 << 20
+	maxQueueBytes = 8 << 20
 )
 
 // framing describes how an input is cut into pieces, and how they are decoded. T is a decoder's own state.
@@ -131,7 +132,8 @@ func (r *readAhead[T]) hasRoom() bool {
 	for _, p := range r.queue {
 		memory += p.memory
 	}
-	return len(r.queue) == 0 || !r.isBlocked && len(r.queue) < r.depth && memory < r.depth*bytesPerPiece
+	isFull := len(r.queue) >= r.depth || memory >= min(r.depth*bytesPerPiece, maxQueueBytes)
+	return len(r.queue) == 0 || !isFull && !r.isBlocked
 }
 
 // cut appends the next piece to the queue. isWhole is false if the piece has reached maxSize before its end.

@@ -108,7 +108,7 @@ func TestGuessingStopsAtAnOversizedMember(t *testing.T) {
 func TestReadAheadIsBoundedByBytesAndCores(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
 	for _, test := range []struct{ cores, textSize, want int }{
-		{1, 100, 4}, {4, 100, 10}, {20, 100, maxWorkers}, {1, 3e6, 2}, {20, 3e6, 6},
+		{1, 100, 4}, {4, 100, 10}, {20, 100, maxWorkers}, {1, 3e6, 2}, {20, 3e6, 3},
 	} {
 		runtime.GOMAXPROCS(test.cores)
 		zipped := member(strings.Repeat("x", test.textSize), gzip.BestSpeed)
