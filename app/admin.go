@@ -17,7 +17,7 @@ type Admin struct {
 	keyKind keyKind
 	// deadline, if not 0, is an additional deadline for PD requests and splits.
 	deadline ports.Instant
-	// timeout, if not 0, limits each PD request, whatever the deadline of its context.
+	// timeout, if not 0, limits each PD request and each inspection of keys, whatever the deadline of its context.
 	timeout time.Duration
 	// keyspaceGC makes the requests for safe points refer to the client's keyspace instead of the cluster.
 	keyspaceGC bool

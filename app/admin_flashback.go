@@ -3,6 +3,7 @@ package app
 import (
 	"cmp"
 	"context"
+	"errors"
 	"crypto/sha256"
 	"fmt"
 	"slices"
@@ -170,7 +171,12 @@ func (a *Admin) ResumeFlashback(
 		return report, misuse(op, "SaveFlashback", "the job still has progress to save; add the option SaveFlashback")
 	}
 	if len(job.Rest) > 0 {
-		if err := a.checkAPIVersion(ctx, op, job.Rest[0]); err != nil {
+		err := a.checkAPIVersion(ctx, op, job.Rest[0])
+		if e := (*Error)(nil); errors.As(err, &e) && e.Code == ErrRejected {
+			e.Text += fmt.Sprintf("; this job blocks GC until you end it with CancelFlashback %d, in the same keyspace",
+				uint64(job.StartTS))
+		}
+		if err != nil {
 			return report, err
 		}
 	}

@@ -238,6 +238,9 @@ func (a *Admin) DestroyRange(ctx context.Context, r KeyRange, opts ...DestroyOpt
 	return a.sendToAllStores(ctx, op, spec, destroyTimeout, func(*admin.Stores) {})
 }
 
+// blockedProbeTimeout limits the check of the API version in a call of DestroyRange that fails anyway.
+const blockedProbeTimeout = time.Second
+
 // checkDestroyable checks that r is unused, and that the stores serve the client's keyspace. A rejection by the stores
 // takes precedence over ErrBlocked, since waiting for GC would not help. An unavailable store does not, so that the
 // first call still returns its timestamp.
@@ -246,7 +249,11 @@ func (a *Admin) checkDestroyable(ctx context.Context, op string, r KeyRange, sin
 	if unusedErr != nil && !errors.Is(unusedErr, ErrBlocked) {
 		return unusedErr
 	}
-	versionErr := a.checkAPIVersion(ctx, op, r)
+	probe := *a
+	if unusedErr != nil {
+		probe.timeout = blockedProbeTimeout
+	}
+	versionErr := probe.checkAPIVersion(ctx, op, r)
 	if errors.Is(versionErr, ErrRejected) {
 		return versionErr
 	}

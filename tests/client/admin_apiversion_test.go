@@ -3,6 +3,7 @@ package client_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 
@@ -81,7 +82,9 @@ func TestFlashbackInAKeyspaceCanBeCancelledWithAPIVersion1(t *testing.T) {
 		remove := w.Intercept(ports.VerbGet, func(x *sim.Exchange) { x.Answer(&ports.GetReply{NotFound: true}) })
 		job := stopFlashback(ctx, t, a, to)
 		remove()
-		requireWrongAPIVersion(t, errorOf(a.ResumeFlashback(ctx, job)))
+		_, err := a.ResumeFlashback(ctx, job)
+		requireWrongAPIVersion(t, err)
+		require.ErrorContains(t, err, fmt.Sprint("CancelFlashback ", uint64(job.StartTS)))
 		require.NoError(t, a.CancelFlashback(ctx, job.Range, job.StartTS))
 		requireNoBarrier(ctx, t, a)
 	})
@@ -106,5 +109,15 @@ func TestRangeJobsStopIfTheAPIVersionIsUnknown(t *testing.T) {
 		remove()
 		require.NoError(t, errorOf(a.Flashback(ctx, adminRange, to, discardJob)))
 		require.NoError(t, a.DestroyRange(ctx, adminRange, app.UnusedSince(unused)))
+	})
+}
+
+func TestBlockedDestroyRangeDoesNotWaitForTheStores(t *testing.T) {
+	t.Parallel()
+	runAfterGC(t, sim.APIV2, func(ctx context.Context, a *app.Admin, w *sim.World, _, _ ports.Timestamp) {
+		defer w.Intercept(ports.VerbGet, (*sim.Exchange).Drop)()
+		began := w.Now()
+		require.ErrorIs(t, a.DestroyRange(ctx, adminRange), app.ErrBlocked)
+		require.Less(t, w.Now().Sub(began), 2*time.Second)
 	})
 }
