@@ -169,7 +169,8 @@ func (f *flashbackFlags) requireScope(ctx context.Context, db *tikvx.Client, t *
 		t.note("nothing was changed: the read that checks for keyspaces has failed")
 		return err
 	case uses:
-		return usageError("the cluster has keyspaces: " + selectKeyspaces)
+		return usageError("the cluster has keyspaces: select one, for example with --keyspace DEFAULT; " +
+			"--all-keyspaces acts across them, but its bounds must include the keyspace prefix")
 	}
 	return nil
 }

@@ -9,12 +9,8 @@ import (
 	"github.com/tikvx/tikvx/core/key"
 )
 
-const (
-	// selectKeyspaces is the remedy for a command that would act across keyspaces.
-	selectKeyspaces = "select one with --keyspace, or all of them with --all-keyspaces"
-	// allTxnKeys names the keys in the prompt of a command that leaves raw keys alone.
-	allTxnKeys = "all transactional keys "
-)
+// allTxnKeys names the keys in the prompt of a command that leaves raw keys alone.
+const allTxnKeys = "all transactional keys "
 
 // scope describes the cluster and keyspace of the range, for a confirmation prompt. For a command that the stores would
 // execute across keyspaces, scope fails without --keyspace or --all-keyspaces.
@@ -40,7 +36,8 @@ func (r *rangeFlags) scopeAcrossKeyspaces(ctx context.Context, db *tikvx.Client,
 	}
 	listed := slices.ContainsFunc(list, isNotDefault)
 	if listed && !r.allKeyspaces {
-		return "", usageError("the cluster has several keyspaces: " + selectKeyspaces)
+		return "", usageError("the cluster has several keyspaces: select one with --keyspace, " +
+			"or all of them with --all-keyspaces")
 	}
 	uses, err := t.seemsToUseKeyspaces(ctx, db)
 	if err != nil { // the probe only words the prompt

@@ -31,7 +31,7 @@ func TestRangeAcrossKeyspacesNeedsFlag(t *testing.T) {
 		order := append(args, "--prefix", "x", "--pd", u.pd)
 		status, _, stderr := call(t, append(order, "--yes")...)
 		require.Equal(t, 2, status, stderr)
-		require.Contains(t, stderr, "select one with --keyspace, or all of them with --all-keyspaces")
+		require.Regexp(t, "select one.* with --keyspace.*--all-keyspaces", stderr)
 		for where, flags := range map[string][]string{
 			"all keyspaces of the cluster at " + u.pd:       {"--all-keyspaces"},
 			"the keyspace shop of the cluster at " + u.pd:   {"--keyspace", "shop"},
@@ -188,7 +188,7 @@ func TestFlashbackNeedsAScopeWithOnlyTheDefaultKeyspace(t *testing.T) {
 		args := strings.Fields(fmt.Sprintf("flashback --yes --at %d --pd %s %s", uint64(at), u.pd, c.flags))
 		status, _, stderr := call(t, append(args, "--job", filepath.Join(t.TempDir(), "job.json"))...)
 		require.Equal(t, c.status, status, "%v: %s", c, stderr)
-		require.Equal(t, c.status == statusUsage, strings.Contains(stderr, selectKeyspaces), stderr)
+		require.Equal(t, c.status == statusUsage, strings.Contains(stderr, "--keyspace DEFAULT"), stderr)
 		u.expect(c.outside, "get", "tmp/1")
 		if c.inside != "" {
 			u.expect(c.inside, "get", "tmp/1", "--keyspace", defaultKeyspace)
