@@ -19,6 +19,8 @@ func CheckSafePoint(ctx context.Context, db *app.Client, op string, ts ports.Tim
 	if err := access.CheckCall(ctx, op); err != nil {
 		return err
 	}
+	// No call hook follows this operation, so only this shows a simulation's race detector that the operation has ended.
+	defer access.Driver().AwaitTurn()
 	pool := access.Shared(safePointPool{}, func() any {
 		return drive.NewPool[safePointCheck](access.Driver(), access.Codec(key.Txn))
 	})
