@@ -34,7 +34,7 @@ import (
 // In a copy, a call without At ignores the gaps before [Status].Horizon.
 //
 // Memory use does not grow with the data; changes beyond 32 MiB are sorted in a temporary file. After an error the
-// output lacks its last line. Export does not close w.
+// output lacks its last line, and up to 5 MiB of the pairs that the report counts. Export does not close w.
 func Export(ctx context.Context, dir fs.FS, w io.Writer, opts ExportOptions) (dump.WriteReport, error) {
 	if ctx == nil || dir == nil || w == nil {
 		return dump.WriteReport{}, rangeread.Misuse("export", "argument", nilExportArgument)

@@ -25,6 +25,8 @@ type framing[T any] struct {
 	cutAt, minSize, maxSize int
 	// decodedSize returns the memory that decode will need, or false for a piece that is too large.
 	decodedSize func(raw []byte) (int, bool)
+	// minDecoded is the least such memory that is worth a worker.
+	minDecoded int
 	// decode runs on a worker. It fills the piece's decoded, and reports whether it has found nothing unusual.
 	decode func(*piece[T]) bool
 }
@@ -51,7 +53,7 @@ type readAhead[T any] struct {
 	// offset is the size of the pieces so far, and err the error that has ended src.
 	offset int64
 	err    error
-	// depth limits the length of queue. isBlocked is set if the last piece that was cut is too large.
+	// depth limits the length of queue. isBlocked is set if the last piece that was cut is left to Read.
 	queue     []*piece[T]
 	depth     int
 	isBlocked bool
@@ -112,12 +114,12 @@ func (r *readAhead[T]) pop() *piece[T] {
 	return r.current
 }
 
-// fill cuts pieces and starts to decode them, until the queue is full or ends with a piece that is too large.
+// fill cuts pieces and starts to decode them, until the queue is full or ends with a piece that is left to Read.
 func (r *readAhead[T]) fill() {
 	for r.err == nil && r.hasRoom() {
 		p, isWhole := r.cut(r.maxSize)
 		size, fits := r.decodedSize(p.raw)
-		r.isBlocked = !isWhole || !fits
+		r.isBlocked = !isWhole || !fits || size < r.minDecoded
 		if !r.isBlocked {
 			p.decoded = slices.Grow(p.decoded, size)[:size]
 			p.memory = cap(p.raw) + cap(p.decoded)
@@ -161,7 +163,11 @@ func (r *readAhead[T]) newPiece() *piece[T] {
 	p := r.spare
 	r.spare = nil
 	if p == nil || cap(p.raw)+cap(p.decoded) > 2*(len(p.raw)+len(p.decoded))+bytesPerPiece {
-		return new(piece[T])
+		p = new(piece[T])
+		if n := len(r.queue); n > 0 { // it will be about as large as the piece before it
+			p.raw = make([]byte, 0, min(len(r.queue[n-1].raw)*9/8, bytesPerPiece))
+		}
+		return p
 	}
 	p.raw, p.decoded, p.isDecoded = p.raw[:0], p.decoded[:0], false
 	return p

@@ -13,6 +13,8 @@ const (
 	memberStart = "\x1f\x8b\x08\x00\x00\x00\x00\x00"
 	// maxMember limits the size and the text of a member that a worker inflates.
 	maxMember = 4 << 20
+	// minMember is the least text of a member that a worker inflates.
+	minMember = 4 << 10
 )
 
 // Unzip reads what a [gzip.Reader] reads, but inflates the members of a large file concurrently. It reads far ahead,
@@ -20,7 +22,7 @@ const (
 //
 // A member does not state its length, so Unzip guesses that it ends at the next memberStart. It uses a guess only if
 // the previous member has ended where the guess begins, and the guess is exactly one intact member. It does not guess
-// beyond a member that is too large until it has read that member.
+// beyond a member that is too large or too small until it has read that member.
 type Unzip struct {
 	members readAhead[gzip.Reader]
 	// If isSerial is set, serial reads the current member from zipped. Otherwise text is the rest of that member.
@@ -34,7 +36,8 @@ type Unzip struct {
 // Reset begins to read a file, and fails as [gzip.Reader.Reset] does.
 func (u *Unzip) Reset(file io.Reader, workers *Workers) error {
 	u.members.reset(file, framing[gzip.Reader]{
-		marker: []byte(memberStart), minSize: 1, maxSize: maxMember, decodedSize: statedSize, decode: inflate,
+		marker: []byte(memberStart), minSize: 1, maxSize: maxMember,
+		decodedSize: statedSize, minDecoded: minMember, decode: inflate,
 	}, workers)
 	if u.zipped == nil {
 		u.zipped = bufio.NewReader(nil)

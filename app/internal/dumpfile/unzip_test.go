@@ -22,12 +22,13 @@ func member(text string, level int) []byte {
 	return zipped.Bytes()
 }
 
-// openUnzip returns a reader that guesses from the second member on.
+// openUnzip returns a reader that guesses from the second member on, however small the members are.
 func openUnzip(t *testing.T, file io.Reader) (*Unzip, error) {
 	u, workers := new(Unzip), new(Workers)
 	t.Cleanup(workers.Wait)
 	err := u.Reset(file, workers)
 	u.members.offset += serialBytes
+	u.members.minDecoded = 0
 	return u, err
 }
 
@@ -92,6 +93,15 @@ func TestOnlyUnusualMembersAreInflatedSerially(t *testing.T) {
 		u, err := openUnzip(t, bytes.NewReader(slices.Concat(some, member(test.text, test.level), some)))
 		require.NoError(t, err)
 		require.Equal(t, len(usual)+len(test.text), readMembers(t, u, func() {}))
+	}
+}
+
+func TestTinyMembersAreInflatedSerially(t *testing.T) {
+	for size, serial := range map[int]int{minMember - 1: 9, minMember: 1} {
+		u, err := openUnzip(t, bytes.NewReader(bytes.Repeat(member(strings.Repeat("x", size), gzip.BestSpeed), 9)))
+		require.NoError(t, err)
+		u.members.minDecoded = minMember
+		require.Equal(t, serial*size, readMembers(t, u, func() {}))
 	}
 }
 

@@ -45,6 +45,7 @@ func (w *Writer) Write(text []byte) (n int, _ error) {
 	for n < len(text) && w.err == nil {
 		if len(w.open.text) >= MemberSize {
 			w.submit()
+			w.open.text = slices.Grow(w.open.text, MemberSize)
 		}
 		size := min(len(text)-n, MemberSize-len(w.open.text))
 		w.open.text = append(w.open.text, text[n:n+size]...)
@@ -62,6 +63,7 @@ func (w *Writer) WriteRow(p *Pair) error {
 	}
 	if len(w.open.text)+len(w.open.records)+size > MemberSize {
 		w.submit()
+		w.open.records = slices.Grow(w.open.records, MemberSize)
 	}
 	w.open.records = appendRecord(w.open.records, p)
 	return w.err
@@ -115,6 +117,7 @@ func (w *Writer) encode(p *outputPiece) {
 
 // printRecords moves the records to the end of the text, as rows.
 func (p *outputPiece) printRecords() {
+	p.text = slices.Grow(p.text, len(p.records)*5/4) // enough for the usual rows
 	var pair Pair
 	for rest := p.records; len(rest) > 0; {
 		rest = cutRecord(&pair, rest)
