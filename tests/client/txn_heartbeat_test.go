@@ -213,6 +213,32 @@ func TestLockWhoseResponseWasLostGetsAHeartbeatInTime(t *testing.T) {
 	})
 }
 
+// As above, but the call then waits for its second key, and so sends the heartbeats itself.
+func TestWaitingLockCallWhoseResponseWasLostSendsAHeartbeatInTime(t *testing.T) {
+	t.Parallel()
+	run(t, sim.Config{Splits: keyList("m")}, func(w *simtest.World, db *app.Client) {
+		holder := beginWith(w, db, app.Pessimistic())
+		w.NoErr(errorOf(holder.Lock(w.Context(), keyList("z"))))
+		repeated, requests := make(chan struct{}), atomic.Int32{}
+		w.Intercept(ports.VerbPessimisticLock, func(x *sim.Exchange) {
+			if x.Client == "owner" && requests.Add(1) == 2 {
+				close(repeated)
+			}
+		})
+		w.Script("lose-reply client=owner verb=PessimisticLock times=1")
+		tx := beginWith(w, w.Client("owner"), app.Pessimistic())
+		w.Go("owner", func(ctx context.Context) error { return errorOf(tx.Lock(ctx, keyList("a", "z"))) })
+		<-repeated
+		for range 40 {
+			time.Sleep(100 * time.Millisecond)
+			requireLocked(w, db, "a")
+		}
+		w.NoErr(holder.Rollback(w.Context()))
+		w.Wait()
+		w.NoErr(tx.Rollback(w.Context()))
+	})
+}
+
 // requireLocked requires that another transaction cannot lock the key.
 func requireLocked(w *simtest.World, db *app.Client, key string) {
 	tx := beginWith(w, db, app.Pessimistic())
