@@ -7,16 +7,55 @@ import (
 	"slices"
 
 	"github.com/tikvx/tikvx/core/buffer"
-	"github.com/tikvx/tikvx/core/pessimistic"
+	"github.com/tikvx/tikvx/core/sm"
 )
 
 // FreezeWrites returns a reader for a loop that makes several calls, and must not see the writes of its own body. If r
 // is a transaction or wraps one, the reader's Scan and BatchGet see the transaction's writes as they were at its first
-// Scan. After that Scan, holdsLock reports whether the transaction has a pessimistic lock on a key. Neither result is
-// safe for concurrent use.
-func (Access) FreezeWrites(r Reader) (frozen Reader, holdsLock func(key []byte) bool) {
-	f := &frozenReader{Reader: r}
-	return f, f.holdsLock
+// Scan. The reader is not safe for concurrent use.
+func (Access) FreezeWrites(r Reader) Reader { return &frozenReader{Reader: r} }
+
+// IsOutdated reports whether a reader from [Access.FreezeWrites] would now return a locked version that differs from a
+// pair that it has returned. It sends no request.
+func (Access) IsOutdated(frozen Reader, kv KV) bool {
+	f, ok := frozen.(*frozenReader)
+	return ok && f.txn != nil && !f.writes.Has(kv.Key) && f.txn.lockedOtherThan(kv.Key, kv.Value, true)
+}
+
+// Superseded returns those of the keys whose locked version differs from the version at the read timestamp, with the
+// values at that timestamp. The value of an absent key is nil. The result is empty unless r is a transaction, or a
+// reader from [Access.FreezeWrites] that has scanned one. Only keys with a locked version cost a request.
+func (Access) Superseded(ctx context.Context, r Reader, keys [][]byte) (_ []KV, err error) {
+	const op = "batch get"
+	t := txnOf(r)
+	if t == nil {
+		return nil, nil
+	}
+	locked := t.lockedVersions()
+	keys = slices.DeleteFunc(slices.Clone(keys), func(key []byte) bool { return !locked.Has(key) })
+	if len(keys) == 0 {
+		return nil, nil
+	}
+	defer t.snapshot.client.observe(&ctx, &err, op, len(keys), t.snapshot.options.cost).end(&err)
+	return t.readSuperseded(ctx, op, keys)
+}
+
+// MarkConflict makes e a cause for [Client.Update] to retry the transaction for which [Access.Superseded] has returned
+// a key, and returns e.
+func (Access) MarkConflict(r Reader, e *Error) *Error {
+	if t := txnOf(r); t != nil {
+		return t.attribute(e, &sm.Failure{Code: sm.FailConflict})
+	}
+	return e
+}
+
+// txnOf returns the transaction that r is, or that r has scanned if it is a frozenReader. Otherwise it returns nil.
+func txnOf(r Reader) *Txn {
+	if f, ok := r.(*frozenReader); ok {
+		return f.txn
+	}
+	t, _ := r.(*Txn)
+	return t
 }
 
 // frozenReader is the reader of [Access.FreezeWrites]. It is also an option of its own scans, and so reaches a
@@ -69,8 +108,4 @@ func (f *frozenReader) anyRewritten(keys [][]byte) bool {
 		now, state := t.buffer.Get(key)
 		return state != stateBefore || !bytes.Equal(now, before)
 	})
-}
-
-func (f *frozenReader) holdsLock(key []byte) bool {
-	return f.txn != nil && withSession(&f.txn.locks, func(s *pessimistic.Session) bool { return s.Granted(key) })
 }

@@ -90,6 +90,12 @@ func (ix Index[R]) mismatch(r app.Reader, entry []byte) error {
 	return e
 }
 
+// moved returns the error for a key whose locked version does not match the index at the read timestamp.
+func (ix Index[R]) moved(r app.Reader, key []byte) error {
+	return app.Access{}.MarkConflict(r, newError(app.ErrConflict, key,
+		"another transaction has changed a locked record's keys in the index %s; retry this transaction", ix.name))
+}
+
 func (ix Index[R]) duplicateText() string {
 	return "two records have the same key in the unique index " + ix.name
 }

@@ -17,7 +17,7 @@ import (
 //
 // A read through an index fails with [ErrNotReady] unless the index is ready, and with [ErrCorrupt] if an entry that it
 // finds does not match its record. A snapshot with [app.ReadCommitted] can see such an entry in an intact table, and
-// gets [app.ErrMisuse] instead.
+// gets [app.ErrMisuse] instead. A transaction that has locked a newer version of the record gets [app.ErrConflict].
 func (t *Table[R]) Get(ctx context.Context, r app.Reader, key []byte) (none R, _ error) {
 	if err := t.checkCall(ctx, "reader", r == nil); err != nil {
 		return none, err
@@ -68,7 +68,7 @@ func (t *Table[R]) BatchGet(ctx context.Context, r app.Reader, keys [][]byte) ([
 	records := make([]*R, len(keys))
 	for i, key := range keys {
 		if value := valueOf(found, key); value != nil {
-			record, _, err := t.follow(r, through[i], app.KV{Key: key, Value: value}, targets)
+			record, _, err := t.follow(ctx, &pager{reader: r, source: r}, through[i], app.KV{Key: key, Value: value}, targets)
 			if err != nil {
 				return nil, err
 			}
@@ -127,48 +127,66 @@ func (t *Table[R]) Page(ctx context.Context, r app.Reader, q Query) (records []R
 	if err := t.checkCall(ctx, "reader", r == nil); err != nil {
 		return nil, "", err
 	}
-	return t.page(ctx, &pager{reader: r, source: r}, q)
+	rows, next, err := t.page(ctx, newPager(r), q)
+	if err != nil {
+		return nil, "", err
+	}
+	records = make([]R, len(rows))
+	for i := range rows {
+		records[i] = rows[i].record
+	}
+	return records, next, nil
 }
 
 // pager holds the state of the pages of one call.
 type pager struct {
 	// reader is the caller's reader. The pages are read from source.
 	reader, source app.Reader
-	// found are the pairs of the last page.
-	found []app.KV
-	// finished has the keys of records whose further entries are ignored.
-	finished map[string]bool
+	// resumed is set once a loop's body has run.
+	resumed bool
 }
 
+func newPager(r app.Reader) *pager { return &pager{reader: r, source: app.Access{}.FreezeWrites(r)} }
+
+// row is a record of a page.
+type row[R any] struct {
+	record R
+	// key is the record's key in the query's range, and stored is its pair in the table.
+	key    []byte
+	stored app.KV
+}
+
+func cursorAfter(key []byte) string { return base64.RawURLEncoding.EncodeToString(key) }
+
 // page implements [Table.Page].
-func (t *Table[R]) page(ctx context.Context, p *pager, q Query) (records []R, next string, err error) {
+func (t *Table[R]) page(ctx context.Context, p *pager, q Query) (rows []row[R], next string, err error) {
 	ix, opts, err := t.plan(q)
 	if err != nil {
 		return nil, "", err
 	}
-	// One more pair shows whether another page follows.
-	found, err := collect(ctx, p.source, append(opts, app.Limit(min(q.Limit, math.MaxInt-1)+1))...)
+	found, err := collect(ctx, p.source, opts...)
 	if err != nil {
 		return nil, "", err
 	}
 	if len(found) > q.Limit {
 		found = found[:q.Limit]
-		next = base64.RawURLEncoding.EncodeToString(found[q.Limit-1].Key)
+		next = cursorAfter(found[q.Limit-1].Key)
 	}
-	p.found = slices.DeleteFunc(found, func(entry app.KV) bool { return p.finished[string(entry.Value)] })
-	var targets app.Pairs
-	if t.isSecondary(ix) {
-		if targets, err = t.readReady(ctx, p.source, t.targets(p.found...), ix); err != nil {
-			return nil, "", err
-		}
+	targets, err := t.readTargets(ctx, p, ix, found)
+	if err != nil {
+		return nil, "", err
 	}
-	records = make([]R, 0, len(p.found))
+	rows = make([]row[R], 0, len(found))
 	seen := map[string]entrySet{} // the records with several entries, whose keys are computed once
-	for _, kv := range p.found {
-		if t.isSecondary(ix) && seen[string(kv.Value)].has(kv.Key) {
-			continue
+	for _, kv := range found {
+		stored := kv
+		if t.isSecondary(ix) {
+			if seen[string(kv.Value)].has(kv.Key) {
+				continue
+			}
+			stored = app.KV{Key: kv.Value, Value: valueOf(targets, kv.Value)}
 		}
-		record, entries, err := t.follow(p.reader, ix, kv, targets)
+		record, entries, err := t.follow(ctx, p, ix, kv, targets)
 		if err != nil {
 			return nil, "", err
 		}
@@ -176,10 +194,23 @@ func (t *Table[R]) page(ctx context.Context, p *pager, q Query) (records []R, ne
 			seen[string(kv.Value)] = entries
 		}
 		if !slices.ContainsFunc(entries, func(other []byte) bool { return q.precedes(other, kv.Key) }) {
-			records = append(records, record)
+			rows = append(rows, row[R]{record: record, key: kv.Key, stored: stored})
 		}
 	}
-	return records, next, nil
+	return rows, next, nil
+}
+
+// readTargets reads the records to which the pairs of a page lead, if they are entries.
+func (t *Table[R]) readTargets(ctx context.Context, p *pager, ix Index[R], found []app.KV) (app.Pairs, error) {
+	if !t.isSecondary(ix) {
+		return nil, nil
+	}
+	keys := t.targets(found...)
+	targets, err := t.readReady(ctx, p.source, keys, ix)
+	if err == nil && p.resumed {
+		err = t.checkUnmoved(ctx, p.source, ix, keys, targets)
+	}
+	return targets, err
 }
 
 // precedes reports whether the query, without its cursor, reads the key a before the key b.
@@ -202,8 +233,8 @@ func (t *Table[R]) indexOf(key []byte) Index[R] {
 
 func (t *Table[R]) isSecondary(ix Index[R]) bool { return ix.name != t.records.name }
 
-// plan returns the index that a query selects, which can be the primary index, and the options of its scan,
-// without a limit.
+// plan returns the index that a query selects, which can be the primary index, and the options of its scan. The scan
+// reads one pair more than the page has, which shows whether another page follows.
 func (t *Table[R]) plan(q Query) (Index[R], []app.ScanOption, error) {
 	ix := t.indexOf(q.Range.Start)
 	all := ix.space.Range()
@@ -216,7 +247,7 @@ func (t *Table[R]) plan(q Query) (Index[R], []app.ScanOption, error) {
 	case q.Cursor != "" && (err != nil || !ix.has(cursor) || len(cursor) > math.MaxUint16):
 		return ix, nil, fmt.Errorf("%w: it does not come from a page of %s", ErrCursor, ix.name)
 	}
-	opts := []app.ScanOption{app.Within(q.Range), app.After(ix.prefix)}
+	opts := []app.ScanOption{app.Within(q.Range), app.After(ix.prefix), app.Limit(min(q.Limit, math.MaxInt-1) + 1)}
 	if q.Reverse {
 		return ix, append(opts, app.Reverse(), app.Before(cursor)), nil
 	}
@@ -252,16 +283,30 @@ func (t *Table[R]) targets(entries ...app.KV) (keys [][]byte) {
 
 // follow returns the record of a pair that was read from an index, which can be the primary index. For an entry, it
 // also returns all entries of that record, and fails unless the record is among targets and has this entry.
-func (t *Table[R]) follow(r app.Reader, ix Index[R], kv app.KV, targets app.Pairs) (none R, _ entrySet, _ error) {
+func (t *Table[R]) follow(
+	ctx context.Context, p *pager, ix Index[R], kv app.KV, targets app.Pairs,
+) (none R, _ entrySet, _ error) {
 	if !t.isSecondary(ix) {
 		record, err := t.load(kv.Key, kv.Value)
 		return record, nil, err
 	}
 	record, entries, err := t.target(ix, kv, targets)
 	if err == nil && !entries.has(kv.Key) {
-		return none, nil, ix.mismatch(r, kv.Key)
+		return none, nil, t.explainMismatch(ctx, p, ix, kv)
 	}
 	return record, entries, err
+}
+
+// explainMismatch returns the error for an entry that its record lacks. If the transaction has locked a newer version
+// of either, the two are from different timestamps, and the table may be intact.
+func (t *Table[R]) explainMismatch(ctx context.Context, p *pager, ix Index[R], entry app.KV) error {
+	switch superseded, err := (app.Access{}).Superseded(ctx, p.source, append(t.targets(entry), entry.Key)); {
+	case err != nil:
+		return err
+	case len(superseded) > 0:
+		return ix.moved(p.source, superseded[0].Key)
+	}
+	return ix.mismatch(p.reader, entry.Key)
 }
 
 // target returns the record among pairs to which an entry leads, and the entries that this record should have. It

@@ -1,16 +1,17 @@
 package table
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"iter"
 	"math"
+	"slices"
 
 	"github.com/tikvx/tikvx/app"
 )
 
-// scanPage is the largest page that Scan reads from an index. With the pair that a page reads ahead, it fills one
-// request of a scan.
+// scanPage is the largest page that Scan reads. With the pair that a page reads ahead, it fills one request of a scan.
 const scanPage = 255
 
 // Scan returns a sequence of the records of a query. It reads page by page as the loop advances, and can fail like
@@ -21,18 +22,17 @@ const scanPage = 255
 // deleted before its turn still appears with its old value. If the body writes other records than the current one,
 // change them all with [Table.Update], which reads the latest value.
 //
+// If the body locks a newer version of a record before its turn, the loop returns that version. If that version has
+// other keys in the query's index, the loop can fail with [app.ErrConflict].
+//
 // After [app.Txn.Advance] the loop continues at the new timestamp, so a record that another transaction has moved can
 // appear twice or never.
 func (t *Table[R]) Scan(ctx context.Context, r app.Reader, q Query) iter.Seq2[R, error] {
 	q.Limit = cmp.Or(q.Limit, math.MaxInt)
 	return func(yield func(R, error) bool) {
 		err := t.checkCall(ctx, "reader", r == nil)
-		switch {
-		case err != nil:
-		case t.isSecondary(t.indexOf(q.Range.Start)):
-			err = t.scanIndex(ctx, r, q, yield)
-		default:
-			err = t.scanRecords(ctx, r, q, yield)
+		if err == nil {
+			err = t.scan(ctx, r, q, yield)
 		}
 		if err != nil {
 			yield(*new(R), err)
@@ -40,51 +40,51 @@ func (t *Table[R]) Scan(ctx context.Context, r app.Reader, q Query) iter.Seq2[R,
 	}
 }
 
-// scanRecords yields the records of a range of the table. It needs only one scan, which hides the body's writes.
-func (t *Table[R]) scanRecords(ctx context.Context, r app.Reader, q Query, yield func(R, error) bool) error {
-	_, opts, err := t.plan(q)
-	if err != nil {
-		return err
-	}
-	for kv, err := range r.Scan(ctx, append(opts, app.Limit(q.Limit))...) {
-		if err != nil {
-			return err
-		}
-		record, err := t.load(kv.Key, kv.Value)
-		if err != nil || !yield(record, nil) {
-			return err
-		}
-	}
-	return nil
-}
-
-// scanIndex yields the records of a range of an index. One scan would hide the body's writes of entries, but not those
-// of the records to which the entries lead. So all reads use a reader that hides them.
-func (t *Table[R]) scanIndex(ctx context.Context, r app.Reader, q Query, yield func(R, error) bool) error {
-	frozen, holdsLock := app.Access{}.FreezeWrites(r)
-	p := &pager{reader: r, source: frozen, finished: map[string]bool{}}
-	left := q.Limit
+// scan implements [Table.Scan]. All pages are read from one reader, which hides the body's writes.
+func (t *Table[R]) scan(ctx context.Context, r app.Reader, q Query, yield func(R, error) bool) error {
+	p, left := newPager(r), q.Limit
 	q.Limit = min(left, scanPage)
 	for {
-		records, next, err := t.page(ctx, p, q)
+		rows, next, err := t.page(ctx, p, q)
 		if err != nil {
 			return err
 		}
-		for _, record := range records {
+		for i, row := range rows {
+			if i > 0 && (app.Access{}).IsOutdated(p.source, row.stored) {
+				// The body has locked a newer version. A Put of the older one would lose an update, so read it again.
+				next = cursorAfter(rows[i-1].key)
+				break
+			}
 			left--
-			if !yield(record, nil) || left == 0 {
+			if !yield(row.record, nil) || left == 0 {
 				return nil
 			}
 		}
 		if next == "" {
 			return nil
 		}
-		// Later reads return a locked record's newest version, which can have other entries than the scan has found.
-		for _, entry := range p.found {
-			if holdsLock(entry.Value) {
-				p.finished[string(entry.Value)] = true
-			}
-		}
+		p.resumed = true
 		q.Cursor, q.Limit = next, scanPage // a small limit would be slow among the keys of one record
 	}
+}
+
+// checkUnmoved fails if the transaction has locked a newer version of one of the records, and the version that was read
+// has other entries than the one at the read timestamp. A loop could return such a record twice or never.
+func (t *Table[R]) checkUnmoved(ctx context.Context, r app.Reader, ix Index[R], keys [][]byte, read app.Pairs) error {
+	superseded, err := app.Access{}.Superseded(ctx, r, keys)
+	if err != nil {
+		return err
+	}
+	for _, old := range superseded {
+		entry := app.KV{Value: old.Key}
+		_, before, _ := t.target(ix, entry, app.Pairs{old}) // an absent or undecodable version has no entries
+		_, now, err := t.target(ix, entry, read)
+		if err != nil {
+			return err
+		}
+		if !slices.EqualFunc(before, now, bytes.Equal) {
+			return ix.moved(r, old.Key)
+		}
+	}
+	return nil
 }

@@ -162,29 +162,136 @@ func TestScanHidesWritesThroughAWrappedTransaction(t *testing.T) {
 	})
 }
 
-// Another transaction moves the first record to the end, and the body then locks and writes that newer version.
-func TestScanReturnsARecordOnceIfItsLoopLocksANewerVersion(t *testing.T) {
-	for _, keys := range []app.KeyRange{emails.Range(), tags.Range()} {
-		run(t, func(w world) {
-			want := loopRecords()
-			want[0].City += " z"
-			w.do(put(everyIndex, want...))
-			w.NoErr(w.try(func(ctx context.Context, tx *app.Txn) error {
-				var got []rec
-				for r, err := range everyIndex.Scan(ctx, tx, table.Query{Range: keys}) {
-					w.NoErr(err)
-					if len(got) == 0 {
-						w.do(put(everyIndex, rec{ID: r.ID, Email: "z", City: "z"}))
-						w.NoErr(errorOf(tx.GetForUpdate(ctx, ids.Key(r.ID))))
-						w.NoErr(put(everyIndex, rec{ID: r.ID, City: "z"})(ctx, tx))
+// lockNewer lets a rival write a record in the first run only, and locks the newest version.
+func (w world) lockNewer(ctx context.Context, tx *app.Txn, runs int, id string, rival txnFunc) {
+	if runs == 1 {
+		w.do(rival)
+	}
+	w.NoErr(except(errorOf(tx.GetForUpdate(ctx, ids.Key(id))), app.ErrNotFound))
+}
+
+// Another transaction changes a record's entries, and the body then locks and writes that newer version.
+func TestScanRetriesIfItsLoopLocksAMovedRecord(t *testing.T) {
+	t.Parallel()
+	last := loopRecord("m", loopSize-1)
+	for name, c := range map[string]struct {
+		keys  app.KeyRange
+		id    string
+		rival txnFunc
+	}{
+		"moved ahead":      {emails.Range(), "m000", put(everyIndex, rec{ID: "m000", Email: "z"})},
+		"first tag gone":   {tags.Range(), "m000", put(everyIndex, rec{ID: "m000", City: "z"})},
+		"earlier tag":      {tags.Range(), last.ID, put(everyIndex, rec{ID: last.ID, City: "a " + last.City})},
+		"moved behind":     {cities.Range(), last.ID, put(everyIndex, movedTo("a", last))},
+		"deleted, created": {cities.Range(), last.ID, del(everyIndex, last.ID)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(w world) {
+				all, runs := loopRecords(), 0
+				all[0].City += " z"
+				w.do(put(everyIndex, all...))
+				w.NoErr(w.try(func(ctx context.Context, tx *app.Txn) error {
+					runs++
+					want, got := w.collect(everyIndex.Scan(ctx, tx, table.Query{Range: c.keys})), []rec(nil)
+					for r, err := range everyIndex.Scan(ctx, tx, table.Query{Range: c.keys}) {
+						if err != nil {
+							require.ErrorIs(w, err, app.ErrConflict)
+							return err
+						}
+						if len(got) == 0 {
+							w.lockNewer(ctx, tx, runs, c.id, c.rival)
+							w.NoErr(put(everyIndex, rec{ID: c.id})(ctx, tx))
+						}
+						got = append(got, r)
 					}
-					got = append(got, r)
-				}
-				require.Equal(w, want, got)
-				return nil
-			}, app.Pessimistic()))
+					require.Equal(w, want, got)
+					return nil
+				}, app.Pessimistic()))
+				require.Equal(w, 2, runs)
+				w.NoErr(w.check(everyIndex))
+			})
 		})
 	}
+}
+
+// The body locks newer versions on the current page and on a later one.
+func TestScanReturnsTheNewerVersionThatItsLoopHasLocked(t *testing.T) {
+	for _, keys := range []app.KeyRange{ids.Range(), cities.Range()} {
+		run(t, func(w world) {
+			want := loopRecords()
+			w.do(put(everyIndex, want...))
+			tx, err := w.db.Begin(w.ctx, app.Pessimistic())
+			w.NoErr(err)
+			var got []rec
+			for r, err := range everyIndex.Scan(w.ctx, tx, table.Query{Range: keys}) {
+				w.NoErr(err)
+				if got = append(got, r); len(got) > 1 {
+					continue
+				}
+				for _, i := range []int{2, loopSize - 1} {
+					want[i].N = 7
+					w.lockNewer(w.ctx, tx, 1, want[i].ID, put(everyIndex, want[i]))
+				}
+			}
+			require.Equal(w, want, got)
+			w.NoErr(tx.Rollback(w.ctx))
+		})
+	}
+}
+
+func TestIndexReadConflictsWithANewerLockedVersion(t *testing.T) {
+	old := loopRecord("m", 0)
+	newer := movedTo("z", old)
+	run(t, func(w world) {
+		for locked, entry := range map[string]string{
+			string(ids.Key(old.ID)): old.Email, string(emails.Key(newer.Email)): newer.Email,
+		} {
+			w.do(put(everyIndex, old))
+			tx, err := w.db.Begin(w.ctx, app.Pessimistic())
+			w.NoErr(err)
+			w.NoErr(errorOf(everyIndex.Get(w.ctx, tx, ids.Key(old.ID))))
+			w.do(put(everyIndex, newer))
+			w.NoErr(errorOf(tx.GetForUpdate(w.ctx, []byte(locked))))
+			require.ErrorIs(w, errorOf(everyIndex.Get(w.ctx, tx, emails.Key(entry))), app.ErrConflict)
+			_, _, err = everyIndex.Page(w.ctx, &countingReader{Reader: tx}, table.Query{Range: emails.Range(), Limit: 9})
+			require.ErrorIs(w, err, app.ErrConflict)
+			w.NoErr(tx.Rollback(w.ctx))
+		}
+	})
+}
+
+func TestLockedRecordThatLacksItsEntryIsCorrupt(t *testing.T) {
+	run(t, func(w world) {
+		r := loopRecord("m", 0)
+		w.do(put(everyIndex, r))
+		w.do(func(_ context.Context, tx *app.Txn) error { return tx.Put(emails.Key("z"), ids.Key(r.ID)) })
+		require.ErrorIs(w, w.try(func(ctx context.Context, tx *app.Txn) error {
+			w.NoErr(errorOf(tx.GetForUpdate(ctx, ids.Key(r.ID))))
+			return errorOf(everyIndex.Get(ctx, tx, emails.Key("z")))
+		}, app.Pessimistic()), table.ErrCorrupt)
+	})
+}
+
+// The body can advance the transaction, or even commit it, without a new request for the current page.
+func TestScanReadsAPageBeforeItsLoopRuns(t *testing.T) {
+	run(t, func(w world) {
+		want := loopRecords()[:3]
+		w.do(put(everyIndex, want...))
+		tx, err := w.db.Begin(w.ctx, app.Pessimistic())
+		w.NoErr(err)
+		var got []rec
+		for r, err := range everyIndex.Scan(w.ctx, tx, table.Query{Range: ids.Range()}) {
+			w.NoErr(err)
+			switch got = append(got, r); len(got) {
+			case 1:
+				w.do(put(everyIndex, loopRecord("z", 0)))
+				w.NoErr(advance(w.ctx, tx))
+			case 2:
+				w.NoErr(errorOf(tx.Commit(w.ctx)))
+			}
+		}
+		require.Equal(w, want, got)
+	})
 }
 
 // The commit also validates the records of a page that was read beside the body's writes.
