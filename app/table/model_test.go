@@ -232,6 +232,9 @@ func (c scriptCall) compareReads(w world, k kind, r app.Reader, m model) {
 	require.Equal(w, want, got)
 	require.Equal(w, want[:min(len(want), q.Limit)], w.collect(k.table.Scan(w.ctx, r, q)))
 
+	keep := func(r rec) bool { return r.ID != c.Word && (len(r.City)+len(r.Email)+c.Limit)%3 != 0 }
+	require.Equal(w, filtered(want, keep), slices.Concat(w.filteredPages(k.table, r, q, keep)...))
+
 	forged := [][]byte{ids.Key(c.Word), k.sorted.Key(c.Word), k.unique.Key(c.Word)}
 	for _, key := range forged {
 		q.Cursor = base64.RawURLEncoding.EncodeToString(key)

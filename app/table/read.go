@@ -103,13 +103,13 @@ func (t *Table[R]) Decode(c app.Change) (before, after *R, err error) {
 	return before, after, nil
 }
 
-// Query selects records, for [Table.Page] and [Table.Scan].
+// Query selects records, for [Table.Page], [Table.PageWhere] and [Table.Scan].
 type Query struct {
 	// Range is a range of the table's space, or of the space of one index. The records have the order of its keys.
 	Range app.KeyRange
 	// Reverse reads the range from its end to its start.
 	Reverse bool
-	// Limit is the maximum number of records that the call returns. Page needs a positive one. For Scan, 0 means all.
+	// Limit is the maximum number of records that the call returns. A page needs a positive one. For Scan, 0 means all.
 	Limit int
 	// Cursor is empty for the first page, and otherwise the cursor that [Table.Page] has returned with the previous page.
 	// It only narrows Range, so it may come from an untrusted caller.
@@ -117,8 +117,8 @@ type Query struct {
 }
 
 // Page returns a page of records, and the cursor of the next page, which is empty after the last page. A page of an
-// index takes two round trips, and can fail as described for [Table.Get]. If the range has several keys of one record
-// (see [SortedEach]), a page can be short or empty although others follow.
+// index takes two round trips for up to 255 records, and three for 256. It can fail as described for [Table.Get]. If
+// the range has several keys of one record (see [SortedEach]), a page can be short or empty although others follow.
 //
 // The cursor is safe in a URL, and does not expire. It is not secret: it contains the whole key of the page's last
 // record or entry. If pages are read from different snapshots, a record whose key changes can appear twice or never.
@@ -134,6 +134,50 @@ func (t *Table[R]) Page(ctx context.Context, r app.Reader, q Query) (records []R
 	records = make([]R, len(rows))
 	for i := range rows {
 		records[i] = rows[i].record
+	}
+	return records, next, nil
+}
+
+// furtherPages is the number of pages of scanPage keys that PageWhere reads at most after its first page.
+const furtherPages = 4
+
+// PageWhere is like [Table.Page], but returns only records that keep accepts, up to q.Limit of them. keep gets the
+// records in the query's order, and must not use the transaction.
+//
+// PageWhere first reads what Page reads. While the page is not full, it reads up to 1,020 further keys of the range, in
+// four steps that each take the round trips of a Page. A page can therefore be short or empty although others follow:
+// stop only at an empty cursor.
+//
+// The cursors are those of Page, and either method accepts the other's. A cursor can contain the key of a record that
+// keep has rejected. If a caller must not learn such keys, exclude them with q.Range.
+func (t *Table[R]) PageWhere(
+	ctx context.Context, r app.Reader, q Query, keep func(R) bool,
+) (records []R, next string, err error) {
+	if err := t.checkCall(ctx, "reader", r == nil); err != nil {
+		return nil, "", err
+	}
+	if keep == nil {
+		return nil, "", misuse("function", "must not be nil")
+	}
+	p, limit := newPager(r), q.Limit
+	records = []R{}
+	for range 1 + furtherPages {
+		var rows []row[R]
+		if rows, next, err = t.page(ctx, p, q); err != nil {
+			return nil, "", err
+		}
+		for i, row := range rows {
+			if len(records) == limit {
+				return records, cursorAfter(rows[i-1].key), nil
+			}
+			if keep(row.record) {
+				records = append(records, row.record)
+			}
+		}
+		if len(records) == limit || next == "" {
+			break
+		}
+		q.Cursor, q.Limit = next, scanPage
 	}
 	return records, next, nil
 }

@@ -39,6 +39,8 @@ func TestBadReads(t *testing.T) {
 			for i, q := range queries {
 				_, _, err := withCity.Page(w.ctx, s, q)
 				require.ErrorIs(w, err, want, i)
+				_, _, err = withCity.PageWhere(w.ctx, s, q, anyRecord)
+				require.ErrorIs(w, err, want, i)
 			}
 		}
 		for _, key := range [][]byte{nil, catalogKey, cities.Key("a"), emails.Key("x"), tuple.Space(ids).Range().End} {

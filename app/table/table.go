@@ -110,7 +110,8 @@ func Unique[R any](space tuple.Space, key func(R) []byte) Index[R] {
 // tags. The order of the keys does not matter, nil keys are ignored, and equal keys count once. A record with more than
 // 1,000 different keys is rejected with [app.ErrTooLarge].
 //
-// A query returns a record once, at the first of its keys that the query reads.
+// A query returns a record once, at the first of its keys that the query reads. A record without keys has no entry, so
+// no query of the index finds it. An index on an owner and a tag, for example, omits the owner's untagged records.
 func SortedEach[R any](space tuple.Space, keys func(R) [][]byte) Index[R] {
 	return Index[R]{space: space, prefix: space.Key(), name: tableformat.Name(space.String()), keys: keys}
 }
