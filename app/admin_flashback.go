@@ -3,8 +3,8 @@ package app
 import (
 	"cmp"
 	"context"
-	"errors"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"

@@ -19,10 +19,14 @@ import (
 const MaxSerializableReads = serial.MaxReads
 
 // Serializable makes a transaction behave as if it had run alone, at one instant between its start and the end of its
-// commit. It prevents write skew and phantoms. A set of transactions is serializable only if every transaction in it
-// that both reads and writes uses the option: a transaction without it can still act on a stale read. [WithTxnDefaults]
-// sets the option for a client; no transaction of that client can opt out. [Client.Get] is not a transaction, and can
-// still see the read-only anomaly; use [Client.View] instead.
+// commit. It prevents write skew and phantoms. The commit repeats the transaction's reads, and fails with [ErrConflict]
+// if a result has changed; [Client.Update] then retries.
+//
+// A set of transactions is serializable only if every transaction in it that both reads and writes uses the option: a
+// transaction without it can still act on a stale read. [WithTxnDefaults] sets the option for a client; no transaction
+// of that client can opt out.
+//
+// # Validation
 //
 // The commit locks the written keys, gets its timestamp, and reads everything again at that timestamp: keys, absent
 // keys, and ranges as far as the application has consumed them. If a result differs, or another transaction is
@@ -31,6 +35,8 @@ const MaxSerializableReads = serial.MaxReads
 // statement that is retried because a read has changed therefore fails the commit; use [Txn.GetForUpdate] in it. An
 // entry that the commit omits because it is marked [Unchanged] or [Fresh] counts as a read that has returned the entry.
 //
+// # Cost
+//
 // The price is a two-phase commit and one more round of parallel reads, during which readers of the written keys wait.
 // Keys that the transaction also writes or locks exclusively are not read again. A transaction that has read no other
 // keys commits as it would without the option. A transaction without writes and locks is serialized at its start
@@ -38,13 +44,19 @@ const MaxSerializableReads = serial.MaxReads
 // run a Statement. After more than [MaxSerializableReads] reads, a commit that would send requests fails with
 // [ErrTooLarge] instead.
 //
+// Writers do not wait for a transaction that has only read their keys, so quick writers can starve a slow transaction.
+// Such a transaction should be Pessimistic, and read the keys that often change with [Txn.BatchGetForUpdate].
+//
+// # Pessimistic transactions
+//
 // A Pessimistic transaction can see a state that never existed, because a lock call reads at a newer timestamp than the
 // transaction's earlier reads. Update validates such reads before it returns its function's error, or the commit's
 // [ErrKeyExists] or [ErrAssertion]. After [Client.Begin], only a successful commit proves that the reads were
 // consistent.
 //
-// Writers do not wait for a transaction that has only read their keys, so quick writers can starve a slow transaction.
-// Such a transaction should be Pessimistic, and read the keys that often change with [Txn.BatchGetForUpdate].
+// # Other reads
+//
+// [Client.Get] is not a transaction, and can still see the read-only anomaly; use [Client.View] instead.
 //
 // [Pipelined], [Txn.Advance], [LockAt] and the reads of [Txn.Snapshot] fail with [ErrMisuse], because the commit could
 // not repeat their reads. Reads from other snapshots are not part of the transaction.

@@ -10,35 +10,52 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Statement runs fn as one statement of a [Pessimistic] transaction, with fair locking: the store grants a released key
-// directly to a waiting transaction, so no other transaction can take it in between. Waiters are served in the order
-// that [Txn.Lock] describes.
+// Statement runs fn as one statement of a [Pessimistic] transaction. If fn locks a key that has changed since fn's
+// reads, Statement undoes fn's writes and calls fn again, instead of failing the whole transaction. fn may therefore be
+// called several times, and should have no side effects outside the transaction. Values that the transaction has read
+// before the statement may be stale in fn, so use [Txn.GetForUpdate] or [ReturnValues] for keys that fn modifies.
+//
+// If fn returns an error or panics, its writes and assertions are undone, and the transaction can continue. fn's error
+// is returned unchanged.
+//
+// # Retries
 //
 // If [Txn.Lock] or [Txn.GetForUpdate] in fn finds that the key has changed since fn's reads, that call keeps the lock
 // and fails with [ErrConflict]. Statement then undoes fn's writes and calls fn again, regardless of fn's result. The
 // new attempt reads newer data and still holds the earlier locks, so it cannot be overtaken on those keys again.
-// Retries continue until ctx is done or, if ctx has no deadline, for the duration of [WithDefaultTimeout]. fn may
-// therefore be called several times, and should have no side effects outside the transaction. For reads before the
-// statement, see below.
+// Retries continue until ctx is done or, if ctx has no deadline, for the duration of [WithDefaultTimeout].
+//
+// # Locks after the statement
 //
 // When Statement returns, it releases the locks that the last attempt did not request. The transaction's first lock
-// (the primary) is kept if there are other locks, since those locks refer to the primary. If fn returns an error or
-// panics, its writes and assertions are undone, and all locks that only this statement took are released. The
-// transaction can continue, and fn's reads still count as its reads. fn's error is returned unchanged. If the primary
-// was released, the commit locks it again, as [Txn.Lock] describes. To keep fn's reads repeatable, the client may read
-// their keys once more before the release; if that read fails, those keys stay locked until the transaction finishes.
+// (the primary) is kept if there are other locks, since those locks refer to the primary.
 //
-// If the transaction has read before the statement, it returns to its earlier read timestamp after the statement.
-// Values from those earlier reads may be stale in fn, so use GetForUpdate or [ReturnValues] for keys that fn modifies.
-// If a key has changed since that read timestamp, locking it without its value or writing it without a lock is a
-// conflict of the whole transaction. [Client.Update] then retries the transaction.
+// If fn returns an error or panics, all locks that only this statement took are released, but fn's reads still count as
+// the transaction's reads. If the primary was released, the commit locks it again, as [Txn.Lock] describes. To keep
+// fn's reads repeatable, the client may read their keys once more before the release; if that read fails, those keys
+// stay locked until the transaction finishes.
+//
+// # Reads before the statement
+//
+// If the transaction has read before the statement, it returns to its earlier read timestamp after the statement. If a
+// key has changed since that read timestamp, locking it without its value or writing it without a lock is a conflict of
+// the whole transaction. [Client.Update] then retries the transaction.
+//
+// # Fairness
+//
+// A statement uses fair locking: the store grants a released key directly to a waiting transaction, so no other
+// transaction can take it in between. Waiters are served in the order that [Txn.Lock] describes.
 //
 // A store keeps a request waiting for at most a second. Until the next request arrives, a few round trips later, a
 // transaction of another client can overtake the statement.
 //
 // Lock calls with several keys are fair only after two write conflicts, and no call is fair while a store is older than
-// TiKV 7.2. Inside fn, a nested Statement, a Commit, a Rollback, [Txn.Advance], and a rollback to an older savepoint or
-// its release fail with [ErrMisuse].
+// TiKV 7.2.
+//
+// # Calls that fn must not make
+//
+// Inside fn, a nested Statement, a Commit, a Rollback, [Txn.Advance], and a rollback to an older savepoint or its
+// release fail with [ErrMisuse].
 func (t *Txn) Statement(ctx context.Context, fn func(context.Context) error) (err error) {
 	const op = "statement"
 	c := t.snapshot.client

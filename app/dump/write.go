@@ -76,32 +76,37 @@ const (
 	retryBackoff = 500 * time.Millisecond
 )
 
-// Write dumps a key range to w.
-//
-// Transactional keys are read at one timestamp, under a GC barrier, so the dump is a snapshot however long it takes. A
-// collector that ignores barriers, such as client-go's on PD 8.5, can still pass that timestamp. So the dump asks PD
-// for the safe point after its last read, and fails with [app.ErrTooOld] if GC has passed the timestamp. A dump of raw
-// keys is not a snapshot: it may or may not contain concurrent writes.
-//
-// Regions are read concurrently, and rows are written in key order. About 8 MiB of pairs for each of the Parallel
-// readers can wait in memory. If the stores are slower than w, further pairs wait in private files in TempDir, which
-// take at most 256 MiB for each reader. If those cannot be written, the dump goes on, but reads large regions mostly
-// one after the other.
-//
-// Responses aim at 1 MiB. But a scan's limit counts pairs, not bytes: where large values follow small ones, one
-// response can have up to 2,048 of them, from one region. It is held whole, and takes about three times its size.
-//
-// Only ctx limits the call's duration; the client's default timeout applies to each request. A read that fails for a
-// transient reason, such as an election, is repeated for two minutes.
+// Write dumps a key range to w, in key order. Transactional keys are read at one timestamp, under a GC barrier, so the
+// dump is a snapshot however long it takes. A dump of raw keys is not a snapshot: it may or may not contain concurrent
+// writes.
 //
 // [Load] restores every pair that Write writes. Write leaves out the pairs that Load could not restore, and lists them
 // in the report's Omitted.
 //
-// A dump that finds no keys of its kind fails with [ErrKind] if its range has the other kind, or if the cluster
-// or the client's keyspace has only that kind. A wrong Raw option therefore does not yield a valid, empty backup.
+// Only ctx limits the call's duration. After any error the output lacks its last line, and Load rejects it. Write does
+// not close w.
 //
-// After any error, including [ErrBarrierLost], the output lacks its last line, and [Load] rejects it. The report then
-// describes the part that was written. Write does not close w.
+// # Errors
+//
+// After an error, including [ErrBarrierLost], the report describes the part that was written.
+//
+// The client's default timeout applies to each request. A read that fails for a transient reason, such as an election,
+// is repeated for two minutes.
+//
+// A collector that ignores barriers, such as client-go's on PD 8.5, can still pass the dump's timestamp. So the dump
+// asks PD for the safe point after its last read, and fails with [app.ErrTooOld] if GC has passed the timestamp.
+//
+// A dump that finds no keys of its kind fails with [ErrKind] if its range has the other kind, or if the cluster or the
+// client's keyspace has only that kind. A wrong Raw option therefore does not yield a valid, empty backup.
+//
+// # Memory and temporary files
+//
+// Regions are read concurrently. About 8 MiB of pairs for each of the Parallel readers can wait in memory. If the
+// stores are slower than w, further pairs wait in private files in TempDir, which take at most 256 MiB for each reader.
+// If those cannot be written, the dump goes on, but reads large regions mostly one after the other.
+//
+// Responses aim at 1 MiB. But a scan's limit counts pairs, not bytes: where large values follow small ones, one
+// response can have up to 2,048 of them, from one region. It is held whole, and takes about three times its size.
 func Write(ctx context.Context, db *app.Client, w io.Writer, opts WriteOptions) (WriteReport, error) {
 	if err := opts.check(ctx, db, w); err != nil {
 		return WriteReport{}, err
