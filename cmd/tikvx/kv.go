@@ -70,7 +70,7 @@ func putCommand(t *target) *cobra.Command {
 	var atomic atomicFlag
 	var allowEmpty allowEmptyFlag
 	cmd := &cobra.Command{
-		Use: "put KEY VALUE", Aliases: []string{"set"}, Short: "Set a key", Args: exactArgs(2),
+		Use: "put KEY VALUE", Aliases: []string{"set"}, Short: "Set a key", Args: valueArgs(2),
 		Long: "Set a key. If VALUE is -, the value is read from standard input; if it is @FILE, from that file. All\n" +
 			"bytes are stored, including a final newline, unless --value-format says otherwise.",
 		Example: "  tikvx put greeting hello\n" +

@@ -125,6 +125,7 @@ func TestErrorsAreOneLineWithHint(t *testing.T) {
 	requireErrors(t, map[string]string{
 		"get":                                `2 ^usage: tikvx get KEY \[flags\] \(see tikvx get --help\)$`,
 		"put k":                              `2 ^usage: tikvx put KEY VALUE \[flags\] \(see`,
+		"put a hello world":                  `2 ^usage: tikvx put .*; if a value has spaces, put it in quotes`,
 		"scan k":                             `2 ^usage: tikvx scan \[flags\]; select keys with --prefix, or with --from`,
 		"delete-range a b":                   `2 ^usage: .*; select keys with --prefix, or with --from and --to \(see`,
 		"leases k":                           `2 ^usage: .*; select keys with --prefix \(see`,
@@ -189,6 +190,7 @@ func TestAdminCommandsRejectInvalidFlags(t *testing.T) {
 		"raw scan-ranges a b c":                   `2 ^usage: tikvx raw scan-ranges START END`,
 		"raw scan-ranges a b --limit -1":          `2 ^--limit is negative`,
 		"raw scan-ranges 61 b --key-format hex":   `2 ^argument 2: `,
+		"raw coprocessor sum a b":                 `2 ^usage: .*; select keys with .*, put it in quotes \(see`,
 		"raw coprocessor sum":                     `2 ^usage: tikvx raw coprocessor PLUGIN DATA`,
 	})
 }

@@ -141,7 +141,7 @@ func rawCoprocessorCommand(t *target) *cobra.Command {
 	var out printer
 	var version string
 	cmd := &cobra.Command{
-		Use: "coprocessor PLUGIN DATA", Short: "Run a coprocessor plug-in on the raw keys of a range", Args: exactArgs(2),
+		Use: "coprocessor PLUGIN DATA", Short: "Run a coprocessor plug-in on the raw keys of a range", Args: valueArgs(2),
 		Long: "Run a coprocessor plug-in on the raw keys of a range, region by region, and print each response.\n" +
 			"DATA is passed to each run, and has the same syntax as the VALUE of tikvx put. Stores load plug-ins\n" +
 			"from the directory in their setting coprocessor-v2.coprocessor-plugin-directory. A plug-in can write\n" +

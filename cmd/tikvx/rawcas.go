@@ -70,7 +70,11 @@ func (c *casFlags) check(cmd *cobra.Command, args []string) error {
 	case c.delete && len(args) != 1:
 		return usageError("usage: " + cmd.CommandPath() + " KEY --old VALUE --delete")
 	case !c.delete && len(args) != 2:
-		return usageError("usage: " + cmd.CommandPath() + " KEY VALUE, with --old VALUE or --absent")
+		usage := "usage: " + cmd.CommandPath() + " KEY VALUE, with --old VALUE or --absent"
+		if len(args) > 2 {
+			usage += quoteAdvice
+		}
+		return usageError(usage)
 	case c.absent == cmd.Flags().Changed("old"):
 		return usageError("exactly one of --old and --absent is needed")
 	case c.delete && (c.absent || c.ttl != 0):

@@ -90,7 +90,7 @@ func TestCompareAndSwapRejectsInvalidFlags(t *testing.T) {
 		"raw cas k v --absent":                    `2 ^no cluster is named`,
 		"raw cas k v":                             `2 ^exactly one of --old and --absent`,
 		"raw cas k v --old a --absent":            `2 ^exactly one of --old and --absent`,
-		"raw cas k a b":                           `2 ^usage: tikvx raw cas KEY VALUE, with --old`,
+		"raw cas k a b":                           `2 ^usage: tikvx raw cas KEY VALUE, with --old .*, put it in quotes`,
 		"raw cas k v --old a --delete":            `2 ^usage: tikvx raw cas KEY --old VALUE --delete`,
 		"raw cas k --absent --delete":             `2 ^--delete cannot be used with --absent or --ttl`,
 		"raw cas k - --old -":                     `2 ^only one of VALUE and --old`,

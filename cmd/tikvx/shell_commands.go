@@ -80,7 +80,7 @@ func expectCommand(t *target) *cobra.Command {
 			if absent {
 				return exactArgs(1)(cmd, args)
 			}
-			return exactArgs(2)(cmd, args)
+			return valueArgs(2)(cmd, args)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			key, err := keys.parse("KEY", args[0])

@@ -87,6 +87,8 @@ func TestScriptIsCheckedBeforeItRuns(t *testing.T) {
 		"delete-range --prefix ''":          `no range is named`,
 		"count":                             `count does not work in a transaction`,
 		"watch k":                           `watch does not work in a transaction`,
+		"put a hello world":                 `usage: put KEY VALUE \[flags\]; if a value has spaces, put it in quotes`,
+		"expect a hello world":              `usage: expect .*, put it in quotes`,
 		"expect k v --absent":               `usage: expect`,
 		"begin":                             `a script is one transaction: begin`,
 		"exit":                              `a script is one transaction: no command may follow exit`,
