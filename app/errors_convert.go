@@ -48,7 +48,7 @@ func opError(ctx context.Context, op string, outcome Outcome, runErr error, f *s
 	case sm.FailDeadline:
 		e.Text, e.timedOut = cmp.Or(f.Text, deadlinePassed), true
 	case sm.FailLost:
-		e.Text = "no conclusive answer to a request that must not be repeated; retry only if it may take effect twice"
+		e.Text = "no conclusive response to a request that must not be repeated; retry only if it may take effect twice"
 	case sm.FailNone:
 		e.Text = "failed without saying why"
 	case sm.FailRejected:

@@ -197,7 +197,7 @@ func (r *recorder) OnRequestEnd(_ context.Context, e ports.RequestEnd) {
 	}
 	switch {
 	case e.Abandoned:
-		m.detail = "not answered when its call ended"
+		m.detail = "no response when its call ended"
 	case m.detail == "":
 		m.detail = "served"
 	}

@@ -423,7 +423,7 @@ func TestInvalidKeysAndValuesAreRejected(t *testing.T) {
 		require.ErrorIs(t, err, ErrMisuse)
 		require.Zero(t, c.count())
 	}, limits)
-	require.Equal(t, "tikvx: x: internal error: unknown refusal; report this as a bug of tikvx",
+	require.Equal(t, "tikvx: x: internal error: unknown error of the write buffer; report this as a bug of tikvx",
 		(&Txn{snapshot: Snapshot{client: &Client{}}}).bufferError("x", nil, nil, 99).Error())
 }
 

@@ -48,7 +48,7 @@ func (c CauseKind) Text() string {
 	case CauseClosed:
 		return "closed"
 	case CauseMalformed:
-		return "malformed answer"
+		return "malformed response"
 	case CauseRejected:
 		return "call rejected"
 	case CauseNotFound:

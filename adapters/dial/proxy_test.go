@@ -42,7 +42,7 @@ func TestProxy(t *testing.T) {
 	child.Env = append(os.Environ(), childEnv+"=1", "HTTPS_PROXY=http://user:secret@"+proxyAddress, "NO_PROXY=")
 	out, err := child.CombinedOutput()
 	require.NoError(t, err, string(out))
-	reason := "through the proxy " + proxyAddress + " (HTTPS_PROXY): the proxy answers HTTP/1.1 403 Forbidden\n"
+	reason := "through the proxy " + proxyAddress + " (HTTPS_PROXY): the proxy responds with HTTP/1.1 403 Forbidden\n"
 	require.Contains(t, string(out), "reason: "+reason)
 	require.Contains(t, string(out), "open: PD endpoint "+address+": "+reason)
 	require.NotContains(t, string(out), "secret")

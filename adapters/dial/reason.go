@@ -22,7 +22,7 @@ func Reason(address string, err error) string {
 		// gRPC's text contains the whole response of the proxy.
 		if _, answer, found := strings.Cut(text, `response: "`); found {
 			answer, _, _ = strings.Cut(answer, `\r`)
-			text = "the proxy answers " + answer
+			text = "the proxy responds with " + answer
 		}
 		return "through the proxy " + proxy + " (HTTPS_PROXY): " + text
 	}

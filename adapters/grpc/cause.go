@@ -14,10 +14,10 @@ import (
 var (
 	networkClosed     = ports.Cause{Kind: ports.CauseClosed, Text: "closed"}
 	storeMoved        = ports.Cause{Kind: ports.CauseConnection, Text: "the store has moved"}
-	storeHung         = ports.Cause{Kind: ports.CauseHung, Text: "the store answers neither requests nor health checks"}
-	streamStuck       = ports.Cause{Kind: ports.CauseConnection, Text: "the store answers health checks, but no requests"}
+	storeHung         = ports.Cause{Kind: ports.CauseHung, Text: "the store responds to no request or health check"}
+	streamStuck       = ports.Cause{Kind: ports.CauseConnection, Text: "the store responds only to health checks"}
 	deadlinePassed    = ports.Cause{Kind: ports.CauseTimeout, Text: "the deadline passed"}
-	malformedResponse = ports.Cause{Kind: ports.CauseMalformed, Text: "the answer is malformed"}
+	malformedResponse = ports.Cause{Kind: ports.CauseMalformed, Text: "the response is malformed"}
 	malformedAddress  = ports.Cause{Kind: ports.CauseConnection, Text: "the address is malformed"}
 	unknownCommand    = ports.Cause{Kind: ports.CauseConnection, Text: "the store did not know a command on the stream"}
 	notTiKV           = ports.Cause{Kind: ports.CauseConnection, Text: "the server at the store's address is not TiKV"}

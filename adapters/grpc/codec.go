@@ -44,7 +44,7 @@ const (
 	maxKeptFrame = 2 * maxFrame
 )
 
-var errMessageType = errors.New("codec: unexpected type of message")
+var errMessageType = errors.New("cannot encode or decode a gRPC message of an unexpected type")
 
 // Marshal implements encoding.CodecV2.
 func (codec) Marshal(v any) (mem.BufferSlice, error) {

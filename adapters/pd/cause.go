@@ -17,7 +17,7 @@ import (
 // Causes that do not come from gRPC.
 var (
 	clientClosed = ports.Cause{Kind: ports.CauseClosed, Text: "closed"}
-	timedOut     = ports.Cause{Kind: ports.CauseTimeout, Text: "PD did not answer in time"}
+	timedOut     = ports.Cause{Kind: ports.CauseTimeout, Text: "PD did not respond in time"}
 	noLeader     = ports.Cause{Kind: ports.CauseConnection, Text: "PD has no leader that can be reached"}
 )
 
@@ -67,7 +67,7 @@ func causeOf(err error) ports.Cause {
 	case codes.DeadlineExceeded:
 		return timedOut
 	case codes.Unauthenticated, codes.PermissionDenied:
-		cause = ports.Cause{Kind: ports.CauseRejected, Text: errorText("PD refused", code, dial.Text(err))}
+		cause = ports.Cause{Kind: ports.CauseRejected, Text: errorText("PD rejected the request", code, dial.Text(err))}
 	case codes.Unimplemented:
 		cause.Kind = ports.CauseUnimplemented
 	case codes.Unavailable:

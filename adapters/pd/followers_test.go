@@ -250,7 +250,7 @@ func TestForwardingLastsWhileTheLeaderIsUnreachable(t *testing.T) {
 type probeWarnings struct{ atomic.Int32 }
 
 func (p *probeWarnings) Write(line []byte) (int, error) {
-	if text := string(line); strings.Contains(text, "does not answer probes") && strings.Contains(text, " error=") {
+	if text := string(line); strings.Contains(text, "does not respond to probes") && strings.Contains(text, " error=") {
 		p.Add(1)
 	}
 	return len(line), nil

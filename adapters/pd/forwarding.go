@@ -105,7 +105,7 @@ func (m *members) probeLeader(leader *string) {
 	log := retrylog.Loop{Logger: m.logger, Grace: retrylog.Interval}
 	warn := func(err error) {
 		defer func() { _ = recover() }() // the logger's handler may panic
-		log.Failed(m.ctx, "PD's leader does not answer probes, so requests go through followers", err, "leader", *leader)
+		log.Failed(m.ctx, "PD's leader does not respond to probes; requests go through followers", err, "leader", *leader)
 	}
 	for dial.Sleep(m.ctx, leaderProbeInterval) {
 		conn := m.leader()

@@ -186,7 +186,7 @@ func (l *leaderSearch) getMembers(ctx context.Context, at string) pollResult {
 	case code == codes.DeadlineExceeded || code == codes.Canceled:
 		return pollResult{}
 	case dial.Silent(err):
-		a.reason, a.inconclusive = noAnswer, true
+		a.reason, a.inconclusive = noResponse, true
 	case code == codes.Unimplemented:
 		a.reason = "the server is not PD"
 	case code != codes.Unavailable:
@@ -202,7 +202,7 @@ func (l *leaderSearch) getMembers(ctx context.Context, at string) pollResult {
 	return a
 }
 
-const noAnswer = "no answer"
+const noResponse = "no response"
 
 // failure returns an error with the reason for each endpoint. ctxErr is the context error that stopped the search, or
 // nil if all servers failed.
@@ -234,9 +234,9 @@ func (l *leaderSearch) reasonOf(at string) string {
 		return s.reason
 	}
 	if conn := l.conns.get(at); conn != nil && conn.GetState() == connectivity.Ready {
-		return "connected, but no answer"
+		return "connected, but no response"
 	}
-	return noAnswer
+	return noResponse
 }
 
 func hostOf(at string) string {

@@ -80,7 +80,7 @@ func TestOpenWaitsForUnresponsiveEndpoint(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		took, err := n.tryOpen(ctx, p.address)
-		require.EqualError(t, err, "PD endpoint "+p.address+": connected, but no answer")
+		require.EqualError(t, err, "PD endpoint "+p.address+": connected, but no response")
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		require.Equal(t, time.Minute, took)
 
@@ -88,7 +88,7 @@ func TestOpenWaitsForUnresponsiveEndpoint(t *testing.T) {
 		defer cancel()
 		n.acceptDelay = time.Hour
 		_, err = n.tryOpen(ctx, "a:1")
-		require.EqualError(t, err, "PD endpoint a:1: no answer")
+		require.EqualError(t, err, "PD endpoint a:1: no response")
 	})
 }
 

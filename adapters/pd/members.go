@@ -109,7 +109,7 @@ func openMembers(
 	if err != nil {
 		cancel()
 		m.close()
-		return nil, &searchError{reasons: []string{"PD has stopped answering"}, ctxErr: errscope.Cause(ctx)}
+		return nil, &searchError{reasons: []string{"PD has stopped responding"}, ctxErr: errscope.Cause(ctx)}
 	}
 	m.cluster, m.bootstrap.endpoints = m.sd.GetClusterID(), search.endpoints
 	m.started.Store(true)

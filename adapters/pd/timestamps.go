@@ -384,7 +384,7 @@ func (t *tsoClient) hasWaiting() bool {
 }
 
 // errNoResponse is the cause with which a stream is cancelled when PD does not respond in time.
-var errNoResponse = errors.New("PD does not answer")
+var errNoResponse = errors.New("PD does not respond")
 
 // serve opens a stream and receives on it until it ends. If the stream failed, serve then refreshes the leader. It
 // reports whether the next stream needs no backoff: PD has responded on this one, or has a new leader.

@@ -219,7 +219,7 @@ func TestRejectedTimestampsFailFast(t *testing.T) {
 		start := r.clock.Now()
 		ev := r.timestamp()
 		require.Equal(t, ports.CauseRejected, ev.Cause.Kind)
-		require.Equal(t, "PD refused: no right to read key ?", ev.Cause.Text)
+		require.Equal(t, "PD rejected the request: no right to read key ?", ev.Cause.Text)
 		require.Less(t, r.clock.Now().Sub(start), time.Second)
 	})
 }

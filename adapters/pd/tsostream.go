@@ -127,7 +127,7 @@ func (s *tsoStream) receive() (last ports.Timestamp, count int, err error) {
 // codec passes encoded requests through gRPC unchanged, and decodes all responses into the same memory.
 type codec struct{}
 
-var errMessageType = errors.New("codec: unexpected type of message")
+var errMessageType = errors.New("cannot encode or decode a gRPC message of an unexpected type")
 
 // Marshal implements encoding.CodecV2.
 func (codec) Marshal(v any) (mem.BufferSlice, error) {

@@ -37,11 +37,11 @@ func ParseURL(s string) (URL, error) {
 	endpoints, err := addressesOf([]string{hosts}, false)
 	switch {
 	case strings.Contains(s, "@") && (err != nil || path != ""): // a password may contain "?" and "/"
-		return URL{}, errors.New("has a user or a malformed endpoint; TiKV has no users")
+		return URL{}, errors.New("has a user name or a malformed endpoint; write each endpoint as host:port")
 	case strings.Contains(s, "#"):
 		return URL{}, errors.New("has a fragment; write # as %23")
 	case path != "":
-		return URL{}, errors.New("has a path; parameters follow a question mark")
+		return URL{}, errors.New("has a path; put parameters after a question mark, as in tikv://pd:2379?keyspace=app")
 	case hosts == "":
 		return URL{}, ErrNoEndpoint
 	case err != nil:

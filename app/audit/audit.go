@@ -132,7 +132,7 @@ func (a *checker) versions(list []write) []write {
 	for _, w := range list {
 		if n := len(kept); n > 0 && w.conflictTS < kept[n-1].endTS {
 			a.report.add(Anomaly{LostUpdate, w.key, fmt.Sprintf(
-				"transaction %s, committed at %s, rests on the key as it was at %s, but transaction %s changed it at %s",
+				"transaction %s, committed at %s, depends on the key's version at %s, but transaction %s changed it at %s",
 				formatTS(w.start), formatTS(w.endTS), formatTS(w.conflictTS),
 				formatTS(kept[n-1].start), formatTS(kept[n-1].endTS))})
 		}

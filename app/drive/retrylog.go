@@ -86,7 +86,8 @@ func (p *probeLog) observe(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		return
 	}
 	stores := slices.Sorted(maps.Keys(p.failed))
-	p.log.Failed(context.Background(), "a store does not answer probes", errorOf(p.failed[stores[0]]), "stores", stores)
+	err := errorOf(p.failed[stores[0]])
+	p.log.Failed(context.Background(), "a store does not respond to probes", err, "stores", stores)
 }
 
 func errorOf(cause ports.Cause) error {

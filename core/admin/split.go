@@ -205,7 +205,7 @@ func (m *Split) onReply(env *sm.Env, i int, reply ports.Reply, out *sm.Effects) 
 	}
 	split, ok := reply.(*ports.SplitRegionReply)
 	if !ok || len(split.Regions) == 0 {
-		m.fan.Fail(sm.Failure{Code: sm.FailProtocol, Text: "a region was to be split, something else was answered"})
+		m.fan.Fail(sm.Failure{Code: sm.FailProtocol, Text: "SplitRegion response has an unexpected type or no regions"})
 		m.fan.Release(i)
 		return
 	}

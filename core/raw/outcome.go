@@ -63,7 +63,7 @@ func textFailure(text string) (f sm.Failure, mayBeApplied bool) {
 
 // keyErrorFailure returns the failure for a key error in a reply.
 func keyErrorFailure(e *ports.KeyError) sm.Failure {
-	return sm.Failure{Code: sm.FailRejected, Text: "TiKV answered with an error for one key", KeyError: e.Clone()}
+	return sm.Failure{Code: sm.FailRejected, Text: "TiKV returned an error for one key", KeyError: e.Clone()}
 }
 
 // protocolFailure returns the failure for a reply that does not match its request.

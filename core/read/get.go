@@ -90,7 +90,7 @@ func (m *Get) onResponse(env *sm.Env, now ports.Instant, reply ports.Reply, out 
 		m.onReply(env, now, reply, out)
 		return
 	}
-	m.complete(protocolFailure("a get was answered with another verb"), out)
+	m.complete(protocolFailure("unexpected response type for Get"), out)
 }
 
 func (m *Get) onReply(env *sm.Env, now ports.Instant, reply *ports.GetReply, out *sm.Effects) {

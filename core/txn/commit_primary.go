@@ -219,7 +219,7 @@ func (p *primaryCommit) onError(env *sm.Env, now ports.Instant, r *ports.CommitR
 		}
 		p.outcome = p.outcome.fold(e)
 		if e == attemptRejected && p.outcome.kind == outcomeMaybe && isPermanent(r.Err) {
-			failure.Code, failure.Text = sm.FailRejected, "the repeated commit was refused"
+			failure.Code, failure.Text = sm.FailRejected, "the repeated commit was rejected"
 			p.fail(failure)
 			return
 		}

@@ -157,7 +157,7 @@ func (a *Acquire) onReply(env *sm.Env, now ports.Instant, i int, reply ports.Rep
 	case a.isForced(&w.Batch) && len(r.Results) > 0:
 		a.onForced(i, r.Results)
 	case !a.recordValues(&w.Batch, r): // also for a store without WakeUpModeForceLock
-		a.failure = sm.Failure{Code: sm.FailProtocol, Text: "fewer values than locked keys"}
+		a.failure = sm.Failure{Code: sm.FailProtocol, Text: "PessimisticLock returned fewer values than keys"}
 	default:
 		a.markLocked(i, a.forUpdateTS)
 	}
@@ -353,7 +353,8 @@ func (a *Acquire) onForced(worker int, results []ports.LockResult) {
 	case len(results) == 1 && r.Kind == ports.LockResultWithConflict && r.ConflictTS > a.forUpdateTS:
 		ts, a.forcedTS = r.ConflictTS, max(a.forcedTS, r.ConflictTS)
 	default: // a store reports a key that it has not locked as a key error
-		a.failure, a.mayHoldLocks = sm.Failure{Code: sm.FailProtocol, Text: "not the result of a forced lock"}, true
+		a.failure = sm.Failure{Code: sm.FailProtocol, Text: "PessimisticLock returned an invalid result for fair locking"}
+		a.mayHoldLocks = true
 		return
 	}
 	version.Exists = r.Existence

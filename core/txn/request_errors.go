@@ -74,5 +74,5 @@ func conflictWithLock(start ports.Timestamp, l *ports.Lock, holder ports.Timesta
 
 // wrongReplyType returns the failure for a reply that belongs to another command.
 func wrongReplyType() sm.Failure {
-	return sm.Failure{Code: sm.FailProtocol, Text: "reply of another verb"}
+	return sm.Failure{Code: sm.FailProtocol, Text: "unexpected response type"}
 }

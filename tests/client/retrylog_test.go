@@ -73,7 +73,7 @@ func storeProbeLoop() endlessLoop {
 				c.Crash(s.ID)
 			}
 		},
-		failing: "does not answer probes",
+		failing: "does not respond to probes",
 	}
 }
 

@@ -26,7 +26,7 @@ func (g *Guard) Check(r *http.Request) error {
 	case !g.allowsHost(r.Host):
 		return errors.New("the Host is neither localhost, a loopback address nor the advertised host")
 	case g.isCrossOrigin(r):
-		return errors.New("requests from another origin are refused")
+		return errors.New("requests from another origin are rejected")
 	}
 	return nil
 }

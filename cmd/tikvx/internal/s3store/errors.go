@@ -53,7 +53,7 @@ func shorten(op string, err error) error {
 	case errors.As(err, &response) && response.HTTPStatusCode() >= http.StatusBadRequest: // such as a proxy's page
 		return &serviceError{op: op, code: http.StatusText(response.HTTPStatusCode()), status: response.HTTPStatusCode()}
 	case errors.Is(err, context.DeadlineExceeded):
-		return errors.New(op + ": the service has not answered in time")
+		return errors.New(op + ": the service has not responded in time")
 	case errors.As(err, &transport):
 		err = transport.Err
 	}

@@ -219,7 +219,7 @@ func TestRequestsHaveDeadlines(t *testing.T) {
 	s.OnRetry = func(error) { s.clock.after(RetryTime) }
 	_, bodyErr := get(t, s, "body")
 	for _, err := range []error{listErr, headErr, bodyErr, putErr, deleteErr} {
-		require.ErrorContains(t, err, "not answered in time")
+		require.ErrorContains(t, err, "not responded in time")
 	}
 }
 
