@@ -107,6 +107,17 @@ func needsTimestamps(method string) bool {
 	}, method)
 }
 
+// calls returns the methods that take a context, and that the pass without times allows.
+func (r receiver) calls() (methods []string) {
+	for i := range reflect.TypeOf(r.zero).NumMethod() {
+		m := reflect.TypeOf(r.zero).Method(i)
+		if m.Type.NumIn() > 1 && m.Type.In(1) == reflect.TypeFor[context.Context]() && !needsTimestamps(m.Name) {
+			methods = append(methods, m.Name)
+		}
+	}
+	return methods
+}
+
 // searchCall searches a process that opens its client, makes one call and closes the client. It reports whether the
 // client has accepted the call.
 func searchCall(t *testing.T, r receiver, method string) (accepted bool) {
@@ -128,12 +139,9 @@ func TestNoCallOfTheClientCountsAsAUseOfTheClock(t *testing.T) {
 	var calls []string
 	search := map[string]func(*testing.T) bool{}
 	for _, r := range receivers() {
-		for i := range reflect.TypeOf(r.zero).NumMethod() {
-			m := reflect.TypeOf(r.zero).Method(i)
-			if m.Type.NumIn() > 1 && m.Type.In(1) == reflect.TypeFor[context.Context]() && !needsTimestamps(m.Name) {
-				calls = append(calls, r.name+"."+m.Name)
-				search[r.name+"."+m.Name] = func(t *testing.T) bool { return searchCall(t, r, m.Name) }
-			}
+		for _, method := range r.calls() {
+			calls = append(calls, r.name+"."+method)
+			search[r.name+"."+method] = func(t *testing.T) bool { return searchCall(t, r, method) }
 		}
 	}
 	log := searchLog(t, func() {

@@ -35,8 +35,12 @@ func (p drawnProgram) test(w *simtest.World, db *app.Client) string {
 	for i, task := range p.tasks {
 		name := fmt.Sprint("task-", i)
 		main := func(ctx context.Context, db *app.Client) error {
+			run := task.run
+			if seen[i] != "" && p.recovery.run != nil {
+				run = p.recovery.run
+			}
 			seen[i] += "^"
-			result := task.run(ctx, caller{db: db})
+			result := run(ctx, caller{w: w, db: db})
 			seen[i] += result
 			return nil
 		}
@@ -56,6 +60,9 @@ func (p drawnProgram) test(w *simtest.World, db *app.Client) string {
 		}
 	}
 	w.Wait()
+	if p.final.run != nil {
+		seen = append(seen, p.final.run(w.Context(), caller{w: w, db: db}))
+	}
 	if p.cfg.RawKeys {
 		return fmt.Sprint(seen, scanned(db.Raw().Scan(w.Context())))
 	}
@@ -65,10 +72,24 @@ func (p drawnProgram) test(w *simtest.World, db *app.Client) string {
 }
 
 func TestDrawnSearchesFindTheSameOutcomesWithoutTimes(t *testing.T) {
+	compareDrawn(t, *drawnPrograms, drawProgram)
+}
+
+// The first programs have one observer each, so the test fails if the search misses any way to notice locks.
+func TestDrawnSearchesFindTheSameOutcomesWithoutAKillsLocks(t *testing.T) {
+	programs := max(*drawnPrograms/10, uint64(len(lockObservers())))
+	if testing.Short() {
+		programs = 1
+	}
+	compareDrawn(t, programs, drawKillProgram)
+}
+
+// compareDrawn checks that programs have the same outcomes as in a search with times, which also keeps all locks.
+func compareDrawn(t *testing.T, programs uint64, draw func(seed uint64) drawnProgram) {
 	var with, without, outcomes int
-	for seed := *firstDrawn; seed < *firstDrawn+*drawnPrograms; seed++ {
+	for seed := *firstDrawn; seed < *firstDrawn+programs; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			p := drawProgram(seed)
+			p := draw(seed)
 			found, runs := searchedTest(p.test).search(t, p.cfg, p.bounds)
 			want, timedRuns := searchedTest(p.test).withTimes().search(t, p.cfg, p.bounds)
 			t.Logf("%d outcomes, in %d runs without times and %d with them: %v", len(want), runs, timedRuns, p)
@@ -76,5 +97,5 @@ func TestDrawnSearchesFindTheSameOutcomesWithoutTimes(t *testing.T) {
 			with, without, outcomes = with+timedRuns, without+runs, outcomes+len(want)
 		})
 	}
-	t.Logf("%d programs have %d outcomes; %d runs with times, and %d without", *drawnPrograms, outcomes, with, without)
+	t.Logf("%d programs have %d outcomes; %d runs with times, and %d without", programs, outcomes, with, without)
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app"
 )
 
@@ -21,6 +22,8 @@ type drawnProgram struct {
 	bounds           sim.Bounds
 	fast, ownClients bool
 	tasks            []action
+	// recovery, if set, replaces the first task after a kill. final, if set, runs when the tasks have ended.
+	recovery, final action
 }
 
 // action is a part of a task. It returns what it has seen, in which the tasks' own values are capital letters.
@@ -31,6 +34,7 @@ type action struct {
 
 // caller is what an action calls: the transaction if it is in one, and otherwise the client.
 type caller struct {
+	w  *simtest.World
 	db *app.Client
 	tx *app.Txn
 }
@@ -90,6 +94,12 @@ func (p drawnProgram) String() string {
 		p.bounds, p.cfg.RawKeys, len(p.cfg.Splits) > 0, p.fast, p.ownClients)
 	for _, task := range p.tasks {
 		text += "\n" + task.text
+	}
+	if p.recovery.run != nil {
+		text += "\nafter the kill: " + p.recovery.text
+	}
+	if p.final.run != nil {
+		text += "\nat the end: " + p.final.text
 	}
 	return text
 }
@@ -235,7 +245,7 @@ func (g *generator) transaction(n int) action {
 	}
 	return action{fmt.Sprintf("%s Update {%s}", kind, body.text), func(ctx context.Context, c caller) (seen string) {
 		err := c.db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
-			seen = body.run(ctx, caller{c.db, tx})
+			seen = body.run(ctx, caller{c.w, c.db, tx})
 			if hasFailed(seen) {
 				return errors.New("given up")
 			}
@@ -253,7 +263,7 @@ func runAndCommit(ctx context.Context, db *app.Client, body action, opts []app.T
 	if err != nil {
 		return errorClass(err)
 	}
-	seen := body.run(ctx, caller{db, tx})
+	seen := body.run(ctx, caller{db: db, tx: tx})
 	if hasFailed(seen) {
 		return seen + errorClass(tx.Rollback(ctx))
 	}

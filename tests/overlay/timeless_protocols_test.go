@@ -48,6 +48,17 @@ func transact(ctx context.Context, w *simtest.World, db *app.Client, f func(*rec
 	}))
 }
 
+// starter starts a party of a protocol.
+type starter func(w *simtest.World, db *app.Client, name string, main func(context.Context, *app.Client) error)
+
+func asTask(w *simtest.World, db *app.Client, name string, main func(context.Context, *app.Client) error) {
+	w.Go(name, func(ctx context.Context) error { return main(ctx, db) })
+}
+
+func asProcess(w *simtest.World, _ *app.Client, name string, main func(context.Context, *app.Client) error) {
+	w.Process(name, main)
+}
+
 // verdict returns the outcome of a protocol's run.
 func verdict(correct bool) string {
 	if correct {
@@ -56,23 +67,36 @@ func verdict(correct bool) string {
 	return "wrong"
 }
 
+// appendNew appends the letters that a list lacks, so that a step can be repeated after a kill.
+func appendNew(list, letters string) string {
+	for _, letter := range letters {
+		if !strings.ContainsRune(list, letter) {
+			list += string(letter)
+		}
+	}
+	return list
+}
+
 // outbox has a producer that queues two events, and a relay that delivers and then removes what it finds. The planted
 // bug also removes the events that were queued meanwhile.
-func outbox(planted bool) searchedTest {
+func outbox(planted bool, start starter) searchedTest {
 	return func(w *simtest.World, db *app.Client) (outcome string) {
-		w.Go("producer", func(ctx context.Context) error {
+		start(w, db, "producer", func(ctx context.Context, db *app.Client) error {
 			for _, event := range []string{"a", "b"} {
 				transact(ctx, w, db, func(r *records) {
+					if strings.Contains(r.get("orders"), event) { // before a kill
+						return
+					}
 					r.put("orders", r.get("orders")+event)
 					r.put("outbox", r.get("outbox")+event)
 				})
 			}
 			return nil
 		})
-		w.Go("relay", func(ctx context.Context) error {
+		start(w, db, "relay", func(ctx context.Context, db *app.Client) error {
 			var batch string
 			transact(ctx, w, db, func(r *records) { batch = r.get("outbox") })
-			transact(ctx, w, db, func(r *records) { r.put("delivered", r.get("delivered")+batch) })
+			transact(ctx, w, db, func(r *records) { r.put("delivered", appendNew(r.get("delivered"), batch)) })
 			transact(ctx, w, db, func(r *records) {
 				rest := strings.TrimPrefix(r.get("outbox"), batch)
 				if planted {
@@ -84,19 +108,19 @@ func outbox(planted bool) searchedTest {
 		})
 		w.Wait()
 		transact(w.Context(), w, db, func(r *records) {
-			outcome = verdict(r.get("delivered")+r.get("outbox") == r.get("orders"))
+			outcome = verdict(appendNew(r.get("delivered"), r.get("outbox")) == r.get("orders"))
 		})
 		return outcome
 	}
 }
 
-// semaphore has one permit, under which each of two tasks reads a counter and later writes it. A task takes the permit
+// semaphore has one permit, under which each of two tasks reads a list and later adds itself. A task takes the permit
 // with a key of its own. The planted bug omits the common key on which the two transactions conflict.
-func semaphore(planted bool) searchedTest {
+func semaphore(planted bool, start starter) searchedTest {
 	return func(w *simtest.World, db *app.Client) (outcome string) {
-		var admitted [2]bool
+		var admitted, entered [2]bool
 		for i := range admitted {
-			w.Go(fmt.Sprint("user-", i), func(ctx context.Context) error {
+			start(w, db, fmt.Sprint("user-", i), func(ctx context.Context, db *app.Client) error {
 				mine, others := fmt.Sprint("holder/", i), fmt.Sprint("holder/", 1-i)
 				transact(ctx, w, db, func(r *records) {
 					admitted[i] = r.get(others) == ""
@@ -108,9 +132,10 @@ func semaphore(planted bool) searchedTest {
 					}
 				})
 				if admitted[i] {
-					var count string
-					transact(ctx, w, db, func(r *records) { count = r.get("count") })
-					transact(ctx, w, db, func(r *records) { r.put("count", count+"+") })
+					var users string
+					entered[i] = true
+					transact(ctx, w, db, func(r *records) { users = r.get("users") })
+					transact(ctx, w, db, func(r *records) { r.put("users", appendNew(users, fmt.Sprint(i))) })
 					transact(ctx, w, db, func(r *records) { r.put(mine, "") })
 				}
 				return nil
@@ -118,7 +143,7 @@ func semaphore(planted bool) searchedTest {
 		}
 		w.Wait()
 		transact(w.Context(), w, db, func(r *records) {
-			outcome = verdict((r.get("count") == "++") == (admitted[0] && admitted[1]))
+			outcome = verdict((len(r.get("users")) == 2) == (entered[0] && entered[1]))
 		})
 		return outcome
 	}
@@ -126,54 +151,86 @@ func semaphore(planted bool) searchedTest {
 
 // handover moves a shard's data from one place to another, while a writer appends to it. The mover first freezes the
 // shard. With the planted bug, the writer only reads the shard's state, and so does not conflict with the freeze.
-func handover(planted bool) searchedTest {
+func handover(planted bool, start starter) searchedTest {
 	return func(w *simtest.World, db *app.Client) (outcome string) {
 		transact(w.Context(), w, db, func(r *records) { r.put("shard", "old") })
-		w.Go("mover", func(ctx context.Context) error {
+		start(w, db, "mover", func(ctx context.Context, db *app.Client) error {
 			var data string
-			transact(ctx, w, db, func(r *records) { r.put("shard", "frozen") })
+			var moved bool // before a kill
+			transact(ctx, w, db, func(r *records) {
+				moved = r.get("shard") == "new"
+				if !moved {
+					r.put("shard", "frozen")
+				}
+			})
+			if moved {
+				return nil
+			}
 			transact(ctx, w, db, func(r *records) { data = r.get("old") })
 			transact(ctx, w, db, func(r *records) { r.put("new", data) })
 			transact(ctx, w, db, func(r *records) { r.put("shard", "new") })
 			return nil
 		})
 		var accepted string
-		w.Go("writer", func(ctx context.Context) error {
+		start(w, db, "writer", func(ctx context.Context, db *app.Client) error {
 			for _, item := range []string{"a", "b"} {
 				var place string
 				transact(ctx, w, db, func(r *records) {
 					place = r.get("shard")
 					if place != "frozen" {
-						r.put(place, r.get(place)+item)
+						r.put(place, appendNew(r.get(place), item))
 					}
 					if place != "frozen" && !planted {
 						r.put("shard", place)
 					}
 				})
 				if place != "frozen" {
-					accepted += item
+					accepted = appendNew(accepted, item)
 				}
 			}
 			return nil
 		})
 		w.Wait()
-		transact(w.Context(), w, db, func(r *records) { outcome = verdict(r.get("new") == accepted) })
+		transact(w.Context(), w, db, func(r *records) { outcome = verdict(appendNew(r.get("new"), accepted) == r.get("new")) })
 		return outcome
 	}
 }
 
-func TestProtocolsWithoutClocksNeedATenthOfTheRuns(t *testing.T) {
-	for name, protocol := range map[string]func(planted bool) searchedTest{
-		"outbox": outbox, "semaphore": semaphore, "handover": handover,
-	} {
+func protocols() map[string]func(planted bool, start starter) searchedTest {
+	return map[string]func(bool, starter) searchedTest{"outbox": outbox, "semaphore": semaphore, "handover": handover}
+}
+
+func TestProtocolsWithAKillFinish(t *testing.T) {
+	for name, protocol := range protocols() {
+		if testing.Short() && name != "outbox" {
+			continue
+		}
 		t.Run(name, func(t *testing.T) {
-			outcomes, _ := protocol(true).search(t, sim.Config{}, thoroughSearch)
+			outcomes, runs := protocol(false, asProcess).search(t, sim.Config{}, searchWithAKill)
+			t.Logf("%d runs", runs)
+			require.Equal(t, []string{"correct"}, outcomes)
+			require.Less(t, runs, 5000)
+		})
+		if !testing.Short() {
+			t.Run(name+" with its bug", func(t *testing.T) {
+				outcomes, runs := protocol(true, asProcess).search(t, sim.Config{}, searchWithAKill)
+				t.Logf("%d runs", runs)
+				require.Contains(t, outcomes, "wrong")
+			})
+		}
+	}
+}
+
+func TestProtocolsWithoutClocksNeedATenthOfTheRuns(t *testing.T) {
+	for name, protocol := range protocols() {
+		t.Run(name, func(t *testing.T) {
+			outcomes, _ := protocol(true, asTask).search(t, sim.Config{}, thoroughSearch)
 			require.Contains(t, outcomes, "wrong", "the planted bug is not found")
-			outcomes, runs := protocol(false).search(t, sim.Config{}, thoroughSearch)
+			outcomes, runs := protocol(false, asTask).search(t, sim.Config{}, thoroughSearch)
 			require.Equal(t, []string{"correct"}, outcomes)
 			require.Less(t, runs, 200)
 			if !testing.Short() {
-				_, timedRuns := protocol(false).withTimes().search(t, sim.Config{}, thoroughSearch)
+				_, timedRuns := protocol(false, asTask).withTimes().search(t, sim.Config{}, thoroughSearch)
 				t.Logf("%d runs without times, and %d with them", runs, timedRuns)
 				require.LessOrEqual(t, 10*runs, timedRuns)
 			}

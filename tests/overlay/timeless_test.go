@@ -20,12 +20,16 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
 )
 
 var (
 	thoroughSearch = sim.Bounds{Thorough: true, Reduce: true, Expiries: 1}
 	reducedSearch  = sim.Bounds{AllOrders: true, Reduce: true}
 )
+
+// clockStart returns the time on PD's clock at the start of a run.
+func clockStart() time.Time { return time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC) }
 
 // searchedTest is a test that returns the outcome of its run.
 type searchedTest func(w *simtest.World, db *app.Client) string
@@ -245,6 +249,41 @@ func TestSearchWithoutTimesPausesWhereThatMatters(t *testing.T) {
 			w.NoErr(err)
 			return fmt.Sprint(after.Time().Sub(before.Time()) > time.Minute)
 		})
+	})
+}
+
+func TestSearchMovesTheOnlyTimestampPastAFixedDate(t *testing.T) {
+	start := clockStart()
+	// minuteOfBid returns the minute in which a task commits, after it and another task have slept.
+	minuteOfBid := func(sleep time.Duration) searchedTest {
+		return func(w *simtest.World, db *app.Client) string {
+			var bid app.Commit
+			for _, opts := range [][]app.TxnOption{{app.ReportCommit(&bid)}, nil} {
+				w.Go(fmt.Sprint("bidder-", len(opts)), func(ctx context.Context) error {
+					readX(ctx, db)
+					time.Sleep(sleep)
+					readX(ctx, db)
+					if opts == nil {
+						return nil
+					}
+					return writeKey(ctx, db, "bid", "5", opts...)
+				})
+			}
+			w.WaitFor(time.Hour, time.Hour)
+			return fmt.Sprint(bid.TS.Time().Sub(start).Truncate(time.Minute))
+		}
+	}
+	t.Run("by a pause", func(t *testing.T) { requireReached(t, sim.Config{}, "1h0m0s", minuteOfBid(0)) })
+	t.Run("by the sleep of another task", func(t *testing.T) {
+		found, _ := minuteOfBid(time.Minute).search(t, sim.Config{}, reducedSearch)
+		require.Equal(t, []string{"1m0s", "2m0s"}, found)
+	})
+	t.Run("CommitAfter", func(t *testing.T) {
+		opening := app.CommitAfter(ports.TimestampAt(start.Add(10 * time.Minute)))
+		requireReached(t, sim.Config{}, "true", besideAWriter(
+			func(ctx context.Context, _ *simtest.World, db *app.Client) string {
+				return fmt.Sprint(writeKey(ctx, db, "bid", "5", opening) == nil)
+			}))
 	})
 }
 
