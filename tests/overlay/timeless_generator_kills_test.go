@@ -4,6 +4,7 @@ package overlay
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -20,7 +21,12 @@ func drawKillProgram(seed uint64) (p drawnProgram) {
 	observers := lockObservers()
 	o := observers[seed%uint64(len(observers))]
 	p.bounds, p.final = searchWithAKill, o.final
-	if seed < uint64(len(observers)) {
+	switch first := seed < uint64(len(observers)); {
+	case first && o.needsOrphan, !first && g.IntN(10) == 0:
+		p.cfg.Splits = [][]byte{[]byte("y")}
+		p.tasks, p.recovery = []action{conflictAtPrimary(), o.task}, sequence()
+		return p
+	case first:
 		p.tasks, p.recovery = []action{update("two-phase", "", "x y")}, o.task
 		return p
 	}
@@ -44,7 +50,24 @@ func drawKillProgram(seed uint64) (p drawnProgram) {
 }
 
 // lockObserver is a task, and optionally a final check.
-type lockObserver struct{ task, final action }
+type lockObserver struct {
+	task, final action
+	// needsOrphan is set if the task can notice only a secondary lock whose primary was never locked.
+	needsOrphan bool
+}
+
+// conflictAtPrimary returns a commit that locks y in one region, while its primary x conflicts in another.
+func conflictAtPrimary() action {
+	return action{"commit x and y, with a conflict on x", func(ctx context.Context, c caller) string {
+		return errorClass(c.db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
+			if value, _ := tx.Get(ctx, []byte("x")); string(value) != "0" {
+				return nil // the retry writes nothing
+			}
+			err := errors.Join(tx.Put([]byte("x"), []byte("A")), tx.Put([]byte("y"), []byte("A")))
+			return errors.Join(err, writeKey(ctx, c.db, "x", "1"))
+		}))
+	}}
+}
 
 // lockObservers returns the calls that cannot notice a killed commit's locks, and then one for each way to notice them.
 func lockObservers() []lockObserver {
@@ -58,7 +81,7 @@ func lockObservers() []lockObserver {
 		{task: getTwice("x")},
 		{task: getTwice("y")},
 		{task: update("FailOnLock", "", "x", app.FailOnLock())},
-		{task: update("Serializable", "x", "z", app.Serializable())},
+		{task: update("Serializable", "y", "z", app.Serializable()), needsOrphan: true},
 		{task: update("CommitWithin", "", "x", app.CommitWithin(time.Second))},
 		{task: action{"write with a short default timeout", func(ctx context.Context, c caller) string {
 			return errorClass(writeKey(ctx, c.w.Client("hasty", app.WithDefaultTimeout(time.Second)), "x", "B"))

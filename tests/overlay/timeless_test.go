@@ -253,37 +253,37 @@ func TestSearchWithoutTimesPausesWhereThatMatters(t *testing.T) {
 }
 
 func TestSearchMovesTheOnlyTimestampPastAFixedDate(t *testing.T) {
-	start := clockStart()
-	// minuteOfBid returns the minute in which a task commits, after it and another task have slept.
-	minuteOfBid := func(sleep time.Duration) searchedTest {
-		return func(w *simtest.World, db *app.Client) string {
-			var bid app.Commit
-			for _, opts := range [][]app.TxnOption{{app.ReportCommit(&bid)}, nil} {
-				w.Go(fmt.Sprint("bidder-", len(opts)), func(ctx context.Context) error {
-					readX(ctx, db)
-					time.Sleep(sleep)
-					readX(ctx, db)
-					if opts == nil {
-						return nil
-					}
-					return writeKey(ctx, db, "bid", "5", opts...)
-				})
-			}
-			w.WaitFor(time.Hour, time.Hour)
-			return fmt.Sprint(bid.TS.Time().Sub(start).Truncate(time.Minute))
-		}
+	minuteOfBid := func(ctx context.Context, w *simtest.World, db *app.Client) string {
+		var bid app.Commit
+		w.NoErr(writeKey(ctx, db, "bid", "5", app.ReportCommit(&bid)))
+		return fmt.Sprint(bid.TS.Time().Sub(clockStart()).Round(time.Minute))
 	}
-	t.Run("by a pause", func(t *testing.T) { requireReached(t, sim.Config{}, "1h0m0s", minuteOfBid(0)) })
-	t.Run("by the sleep of another task", func(t *testing.T) {
-		found, _ := minuteOfBid(time.Minute).search(t, sim.Config{}, reducedSearch)
-		require.Equal(t, []string{"1m0s", "2m0s"}, found)
+	t.Run("by the longest pause", func(t *testing.T) {
+		requireReached(t, sim.Config{}, "1h0m0s", besideAWriter(minuteOfBid))
+	})
+	t.Run("by a shorter pause in an earlier transaction", func(t *testing.T) {
+		requireReached(t, sim.Config{}, "10m0s", func(w *simtest.World, db *app.Client) (minute string) {
+			w.Go("bidder", func(ctx context.Context) error {
+				tx, err := db.Begin(ctx, app.Pessimistic())
+				w.NoErr(err)
+				_, err = tx.Lock(ctx, [][]byte{[]byte("y")})
+				w.NoErr(errors.Join(err, tx.Rollback(ctx)))
+				for range 3 {
+					readX(ctx, db)
+				}
+				minute = minuteOfBid(ctx, w, db)
+				return nil
+			})
+			w.Wait()
+			return minute
+		})
 	})
 	t.Run("CommitAfter", func(t *testing.T) {
-		opening := app.CommitAfter(ports.TimestampAt(start.Add(10 * time.Minute)))
-		requireReached(t, sim.Config{}, "true", besideAWriter(
-			func(ctx context.Context, _ *simtest.World, db *app.Client) string {
-				return fmt.Sprint(writeKey(ctx, db, "bid", "5", opening) == nil)
-			}))
+		opening := app.CommitAfter(ports.TimestampAt(clockStart().Add(10 * time.Minute)))
+		bid := func(ctx context.Context, _ *simtest.World, db *app.Client) string {
+			return fmt.Sprint(writeKey(ctx, db, "bid", "5", opening) == nil)
+		}
+		requireReached(t, sim.Config{}, "true", besideAWriter(bid))
 	})
 }
 
