@@ -59,13 +59,12 @@ type lockObserver struct {
 // conflictAtPrimary returns a commit that locks y in one region, while its primary x conflicts in another.
 func conflictAtPrimary() action {
 	return action{"commit x and y, with a conflict on x", func(ctx context.Context, c caller) string {
-		return errorClass(c.db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
-			if value, _ := tx.Get(ctx, []byte("x")); string(value) != "0" {
-				return nil // the retry writes nothing
-			}
-			err := errors.Join(tx.Put([]byte("x"), []byte("A")), tx.Put([]byte("y"), []byte("A")))
-			return errors.Join(err, writeKey(ctx, c.db, "x", "1"))
-		}))
+		tx, err := c.db.Begin(ctx)
+		c.w.NoErr(err)
+		c.w.NoErr(errors.Join(tx.Put([]byte("x"), []byte("A")), tx.Put([]byte("y"), []byte("A"))))
+		c.w.NoErr(writeKey(ctx, c.db, "x", "0"))
+		_, err = tx.Commit(ctx)
+		return errorClass(err)
 	}}
 }
 

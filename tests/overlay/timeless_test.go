@@ -268,10 +268,14 @@ func TestSearchMovesTheOnlyTimestampPastAFixedDate(t *testing.T) {
 				w.NoErr(err)
 				_, err = tx.Lock(ctx, [][]byte{[]byte("y")})
 				w.NoErr(errors.Join(err, tx.Rollback(ctx)))
-				for range 3 {
-					readX(ctx, db)
+				readX(ctx, db)
+				if w.Choose(2) == 1 { // a search does not try this after a state that it has seen
+					minute = minuteOfBid(ctx, w, db)
 				}
-				minute = minuteOfBid(ctx, w, db)
+				return nil
+			})
+			w.Go("reader", func(ctx context.Context) error {
+				readX(ctx, db)
 				return nil
 			})
 			w.Wait()

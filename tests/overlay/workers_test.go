@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"strings"
 	"testing"
 	"time"
 
@@ -36,14 +37,43 @@ func TestSearchWithALateUseOfTheClock(t *testing.T) {
 	})
 }
 
+// The search has enough runs to start its workers.
+func TestSearchWithAKilledCommit(t *testing.T) {
+	simtest.Exhaust(t, sim.Config{}, searchWithAKill, func(w *simtest.World, db *app.Client) {
+		starts := 0
+		for _, name := range []string{"ada", "bob"} {
+			w.Process(name, func(ctx context.Context, db *app.Client) error {
+				starts++
+				seen := update(name, "x", "x").run(ctx, caller{db: db})
+				w.Sometimes("a conflict follows a kill", starts == 3 && strings.HasSuffix(seen, "retried:true"))
+				return nil
+			})
+		}
+	})
+}
+
+// searchInWorkers returns the output of a test with the given number of workers, and its line on the number of runs.
+func searchInWorkers(t *testing.T, test, workers string) (output, runs string) {
+	out, err := exec.Command(os.Args[0], "-test.v", "-test.run=^"+test+"$", "-sim.workers="+workers).CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	require.NotContains(t, string(out), "without workers")
+	return string(out), regexp.MustCompile(`\d+ sequences of decisions passed`).FindString(string(out))
+}
+
+func TestSearchResolvesAKillsLocksInItsWorkers(t *testing.T) {
+	search := func(workers string) string {
+		out, runs := searchInWorkers(t, "TestSearchWithAKilledCommit", workers)
+		require.Contains(t, out, "the wait for a killed commit's locks")
+		return runs
+	}
+	require.Equal(t, search("2"), search("3"))
+}
+
 func TestSearchStartsOverWithTimesInItsWorkers(t *testing.T) {
 	search := func(workers string) string {
-		cmd := exec.Command(os.Args[0], "-test.v", "-test.run=^TestSearchWithALateUseOfTheClock$", "-sim.workers="+workers)
-		out, err := cmd.CombinedOutput()
-		require.NoError(t, err, "%s", out)
-		require.Regexp(t, `starts over with times.*workers_test.go:\d+`, string(out))
-		require.NotContains(t, string(out), "without workers")
-		return regexp.MustCompile(`\d+ sequences of decisions passed`).FindString(string(out))
+		out, runs := searchInWorkers(t, "TestSearchWithALateUseOfTheClock", workers)
+		require.Regexp(t, `starts over with times.*workers_test.go:\d+`, out)
+		return runs
 	}
 	require.Equal(t, search("2"), search("3"))
 }
