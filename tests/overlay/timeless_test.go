@@ -253,33 +253,31 @@ func TestSearchWithoutTimesPausesWhereThatMatters(t *testing.T) {
 }
 
 func TestSearchMovesTheOnlyTimestampPastAFixedDate(t *testing.T) {
-	minuteOfBid := func(ctx context.Context, w *simtest.World, db *app.Client) string {
-		var bid app.Commit
-		w.NoErr(writeKey(ctx, db, "bid", "5", app.ReportCommit(&bid)))
-		return fmt.Sprint(bid.TS.Time().Sub(clockStart()).Round(time.Minute))
+	timeOfBid := func(ctx context.Context, w *simtest.World, db *app.Client) string {
+		tx, err := db.Begin(ctx)
+		w.NoErr(err)
+		w.NoErr(tx.Put([]byte("bid"), []byte("5")))
+		bid, err := tx.Commit(ctx)
+		w.NoErr(err)
+		return fmt.Sprint(bid.TS.Time().Sub(clockStart()).Round(5 * time.Second))
 	}
 	t.Run("by the longest pause", func(t *testing.T) {
-		requireReached(t, sim.Config{}, "1h0m0s", besideAWriter(minuteOfBid))
+		requireReached(t, sim.Config{}, "1h0m0s", besideAWriter(timeOfBid))
 	})
 	t.Run("by a shorter pause in an earlier transaction", func(t *testing.T) {
-		requireReached(t, sim.Config{}, "10m0s", func(w *simtest.World, db *app.Client) (minute string) {
+		requireReached(t, sim.Config{}, "35s", func(w *simtest.World, db *app.Client) (at string) {
 			w.Go("bidder", func(ctx context.Context) error {
-				tx, err := db.Begin(ctx, app.Pessimistic())
-				w.NoErr(err)
-				_, err = tx.Lock(ctx, [][]byte{[]byte("y")})
-				w.NoErr(errors.Join(err, tx.Rollback(ctx)))
 				readX(ctx, db)
-				if w.Choose(2) == 1 { // a search does not try this after a state that it has seen
-					minute = minuteOfBid(ctx, w, db)
+				w.NoErr(writeKey(ctx, db, "y", "1")) // a pause in an Update ends before its default timeout
+				readX(ctx, db)
+				readX(ctx, db)
+				if w.Choose(2) == 1 { // a search does not try this again after a state that it has seen
+					at = timeOfBid(ctx, w, db)
 				}
 				return nil
 			})
-			w.Go("reader", func(ctx context.Context) error {
-				readX(ctx, db)
-				return nil
-			})
 			w.Wait()
-			return minute
+			return at
 		})
 	})
 	t.Run("CommitAfter", func(t *testing.T) {
