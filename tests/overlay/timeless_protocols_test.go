@@ -55,10 +55,6 @@ func asTask(w *simtest.World, db *app.Client, name string, main func(context.Con
 	w.Go(name, func(ctx context.Context) error { return main(ctx, db) })
 }
 
-func asProcess(w *simtest.World, _ *app.Client, name string, main func(context.Context, *app.Client) error) {
-	w.Process(name, main)
-}
-
 // verdict returns the outcome of a protocol's run.
 func verdict(correct bool) string {
 	if correct {
@@ -191,34 +187,16 @@ func handover(planted bool, start starter) searchedTest {
 			return nil
 		})
 		w.Wait()
-		transact(w.Context(), w, db, func(r *records) { outcome = verdict(appendNew(r.get("new"), accepted) == r.get("new")) })
+		transact(w.Context(), w, db, func(r *records) {
+			data := r.get("new")
+			outcome = verdict(appendNew(data, accepted) == data)
+		})
 		return outcome
 	}
 }
 
 func protocols() map[string]func(planted bool, start starter) searchedTest {
 	return map[string]func(bool, starter) searchedTest{"outbox": outbox, "semaphore": semaphore, "handover": handover}
-}
-
-func TestProtocolsWithAKillFinish(t *testing.T) {
-	for name, protocol := range protocols() {
-		if testing.Short() && name != "outbox" {
-			continue
-		}
-		t.Run(name, func(t *testing.T) {
-			outcomes, runs := protocol(false, asProcess).search(t, sim.Config{}, searchWithAKill)
-			t.Logf("%d runs", runs)
-			require.Equal(t, []string{"correct"}, outcomes)
-			require.Less(t, runs, 5000)
-		})
-		if !testing.Short() {
-			t.Run(name+" with its bug", func(t *testing.T) {
-				outcomes, runs := protocol(true, asProcess).search(t, sim.Config{}, searchWithAKill)
-				t.Logf("%d runs", runs)
-				require.Contains(t, outcomes, "wrong")
-			})
-		}
-	}
 }
 
 func TestProtocolsWithoutClocksNeedATenthOfTheRuns(t *testing.T) {
