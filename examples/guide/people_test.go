@@ -28,6 +28,7 @@ func TestExamplesOfATable(t *testing.T) {
 		for i := range 21 { // the names and the IDs sort in opposite orders
 			all = append(all, person{
 				ID: fmt.Sprint(99 - i), Email: fmt.Sprint(i, "@example.com"), Name: fmt.Sprint(10 + i), City: "Oslo",
+				Year: 1990 + i%10,
 			})
 			w.NoErr(signUp(ctx, db, all[i]))
 		}
@@ -43,6 +44,11 @@ func TestExamplesOfATable(t *testing.T) {
 		w.NoErr(err)
 		require.Equal(w, all, slices.Concat(first, second))
 		require.Empty(w, cursor)
+
+		born, cursor, err := bornIn(ctx, snapshot(w, db), "Oslo", 1990, "")
+		w.NoErr(err)
+		require.Equal(w, []person{all[0], all[10], all[20]}, born)
+		require.Empty(w, cursor)
 	})
 }
 
@@ -55,6 +61,11 @@ func TestExamplesOfTags(t *testing.T) {
 		found, _, err := tagged.Page(w.Context(), snapshot(w, db), table.Query{Range: byTag.With("admin").Range(), Limit: 9})
 		w.NoErr(err)
 		require.Equal(w, []person{ada}, found)
+
+		w.NoErr(store(w, db, tagged, person{ID: "untagged"}))
+		found, _, err = tagged.Page(w.Context(), snapshot(w, db), table.Query{Range: byTag.Range(), Limit: 9})
+		w.NoErr(err)
+		require.Equal(w, []person{ada, bob}, found)
 	})
 }
 

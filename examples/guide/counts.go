@@ -1,0 +1,99 @@
+package guide
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/app/table"
+	"github.com/tikvx/tikvx/app/tuple"
+)
+
+// countIn counts a city's people by scanning the keys of an index.
+func countIn(ctx context.Context, r tikvx.Reader, city string) (n int, _ error) {
+	entries := byCity.With(city).Range()
+	if _, _, err := people.Page(ctx, r, table.Query{Range: entries, Limit: 1}); err != nil {
+		return 0, err // for example, the index is not ready
+	}
+	for _, err := range r.Scan(ctx, tikvx.Within(entries), tikvx.KeysOnly()) {
+		if err != nil {
+			return 0, err
+		}
+		n++
+	}
+	return n, nil
+}
+
+// populations has a counter for each city. The counters are right only if putPerson and deletePerson have made all
+// writes of the table, from its first record on.
+var populations = tuple.Of1[string](space.Sub("population"))
+
+// population reads a city's counter.
+func population(ctx context.Context, r tikvx.Reader, city string) (int, error) {
+	return parseCounter(r.Get(ctx, populations.Key(city)))
+}
+
+// putPerson adds or replaces a person, and updates the counters. It derives their changes from the stored record, so
+// it is safe to repeat after an unknown outcome.
+func putPerson(ctx context.Context, db *tikvx.Client, p person) error {
+	return db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
+		changes := map[string]int{p.City: 1}
+		switch old, err := people.Get(ctx, tx, ids.Key(p.ID)); {
+		case err == nil:
+			changes[old.City]--
+		case !errors.Is(err, tikvx.ErrNotFound):
+			return err
+		}
+		if err := addToPopulations(ctx, tx, changes); err != nil {
+			return err
+		}
+		return people.Put(ctx, tx, p)
+	}, tikvx.Pessimistic())
+}
+
+// deletePerson deletes a person, who need not exist, and updates the counter. It is safe to repeat.
+func deletePerson(ctx context.Context, db *tikvx.Client, id string) error {
+	return db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
+		old, err := people.Get(ctx, tx, ids.Key(id))
+		if errors.Is(err, tikvx.ErrNotFound) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		if err := addToPopulations(ctx, tx, map[string]int{old.City: -1}); err != nil {
+			return err
+		}
+		return people.Delete(ctx, tx, ids.Key(id))
+	}, tikvx.Pessimistic())
+}
+
+// addToPopulations changes counters. They are hot keys, so call it before the transaction locks anything else. It locks
+// them one at a time and in ascending order, so that opposite moves cannot deadlock.
+func addToPopulations(ctx context.Context, tx *tikvx.Txn, changes map[string]int) error {
+	for _, city := range slices.Sorted(maps.Keys(changes)) {
+		if changes[city] == 0 {
+			continue
+		}
+		n, err := parseCounter(tx.GetForUpdate(ctx, populations.Key(city)))
+		if err != nil {
+			return err
+		}
+		if err := tx.Put(populations.Key(city), []byte(strconv.Itoa(n+changes[city]))); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// parseCounter converts the result of a read. A missing counter is 0.
+func parseCounter(value []byte, err error) (int, error) {
+	if errors.Is(err, tikvx.ErrNotFound) {
+		return 0, nil
+	} else if err != nil {
+		return 0, err
+	}
+	return strconv.Atoi(string(value))
+}
