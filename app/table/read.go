@@ -117,8 +117,9 @@ type Query struct {
 }
 
 // Page returns a page of records, and the cursor of the next page, which is empty after the last page. A page of an
-// index takes two round trips for up to 255 records, and three for 256. It can fail as described for [Table.Get]. If
-// the range has several keys of one record (see [SortedEach]), a page can be short or empty although others follow.
+// index takes two round trips for up to 255 records, and at least three for more. It can fail as described for
+// [Table.Get]. If the range has several keys of one record (see [SortedEach]), a page can be short or empty although
+// others follow.
 //
 // The cursor is safe in a URL, and does not expire. It is not secret: it contains the whole key of the page's last
 // record or entry. If pages are read from different snapshots, a record whose key changes can appear twice or never.

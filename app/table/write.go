@@ -18,7 +18,8 @@ import (
 //   - The transaction must commit within a minute of its start ([app.CommitWithin]), and cannot be [app.Pipelined].
 //   - In an [app.Pessimistic] transaction, the call locks its records, and the unique keys that they give up. Once the
 //     transaction has made a call or a read, a record that another transaction changes causes [app.ErrConflict]. To
-//     avoid these retries, first lock all records with one [app.Txn.Lock].
+//     avoid these retries, first lock all records with [app.Txn.Lock]. To avoid deadlocks too, lock contended
+//     records with one call each, in key order.
 //   - The call must not run concurrently with another call of the transaction, or it fails with
 //     [app.ErrConcurrentUse].
 //   - A program that does not declare all indexes of the stored table gets [ErrOutdated].
