@@ -8,6 +8,16 @@
 // The package changes one process-wide setting. The library logs through pingcap/log's global logger, which writes to
 // standard output unless the application has replaced it. While a client is open, a filter in front of that logger
 // redirects the library's log lines to [Config.Logger].
+//
+// # Limits
+//
+// A follower that fails is avoided for ten seconds, and for up to ten minutes if it keeps failing.
+//
+// PD 8.5 keeps the published GC safe point in etcd, and does not forward etcd requests. While its leader is
+// unreachable, a client that uses forwarding therefore cannot cache the safe point, and each read asks PD for it.
+//
+// The client checks for PD's microservice mode only every three seconds. After enabling that mode, wait a few seconds
+// before splitting a keyspace group.
 package pd
 
 import (

@@ -82,4 +82,9 @@
 // "c1 → 17 s2 Commit r4.1" means that client c1 sends request 17 to store 2, for region 4 at version 1; "c1 ← 17" is
 // the response. Indented lines belong to a store, which receives a request and executes it. Lines that begin with !!
 // are faults. Lines that begin with -- are changes of the cluster. Timestamps are milliseconds and a counter.
+//
+// # Costs
+//
+// In the simulator, Cost.Work counts one version for each key read, and never a disk read. Its durations are zero
+// unless [Config].StoreTimes is set.
 package sim

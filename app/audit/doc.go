@@ -17,4 +17,13 @@
 // end in zero bytes.
 //
 // Memory use grows with the number of sampled keys and their writes, not with the number of reads.
+//
+// # Reads that are not checked
+//
+// The record of a crashed or running process may lack its last writes, so the audit skips the reads that might have
+// seen them. Once a restarted process appends to that record, each key is checked again from its next write.
+//
+// When an Admin deletes, destroys or flashes back a range, the record does not say which range. The audit therefore
+// skips the later reads of every key, until that key is written again. It also skips earlier reads, unless they are in
+// the same file as the first such call, and precede that call.
 package audit

@@ -100,4 +100,12 @@
 // The state counts are committed too (testdata/states.tsv). `make explore` fails if the number of end states changes,
 // or if the number of states falls, or grows by a quarter. `go run ./tests/explore -update -why TEXT` writes the new
 // counts with an explanation.
+//
+// # Limits
+//
+// If a client waits for a lock more than 16 times in one path while no other step is possible, the search reports an
+// endless wait as a violation.
+//
+// Fingerprints have 64 bits, so a collision could make the search skip a state. With ten million states, the chance is
+// about 3 in a million.
 package explore

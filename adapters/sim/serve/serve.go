@@ -7,6 +7,12 @@
 // Clients connect over the real network, and the simulated faults apply in addition. A request that the simulation
 // loses gets no response. A store crash or connection reset ends the stream. A hung store responds to nothing, not even
 // to health checks. If a response of PD is lost, a call or stream without a deadline fails after five seconds.
+//
+// PD and the stores recognize a browser by the header Origin or Sec-Fetch-Site, so other clients may use any host name.
+// Browsers can omit both headers, but only in GET and HEAD requests.
+//
+// Unlike the command, a cluster from [Start] reports no TiKV version by default, and its clock starts at
+// [sim.Config].Epoch. Its safe timestamp for stale reads is 0 at first; [sim.World.AdvanceSafeTS] raises it.
 package serve
 
 import (

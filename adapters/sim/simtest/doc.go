@@ -58,5 +58,41 @@
 // with the fix: [Run] replays it first from then on. [Replay] runs any transcript. Run also prints the path of an HTML
 // file that shows the shrunk run as a diagram.
 //
+// # Leaks and hangs
+//
+// After a run, the remaining goroutines get a virtual hour to exit. A leaked loop with short sleeps could make that
+// take real hours. Without [World.AllowLeaks], such a run fails after about ten real seconds, and is not shrunk.
+//
+// Allowed leaks and killed processes leave goroutines behind, which slow down later leak checks. With Go 1.25 to 1.27
+// on amd64 or arm64, the checks stay fast, unless the build tag purego is set.
+//
+// A panic in a goroutine that is not a task ends the process. Since Go 1.26, its stack trace names the test and the
+// seed, because the package adds tracebacklabels=1 to GODEBUG while it runs. Child processes inherit that setting.
+//
+// # Limits of random faults
+//
+// A run has at most 64 faults of [sim.AppFaults]. That count excludes partitions between hosts, and faults that
+// fragment or coalesce the hosts' network writes.
+//
+// [sim.FaultSplit] splits regions at random times. Up to 16 times in a run, it also splits a region just before a
+// request, so that the request's keys fall into two regions. Without API v2, this affects only transactional requests,
+// or only raw requests if the configuration has RawKeys.
+//
+// # Limits of searches
+//
+// A thorough search ([Exhaust]) pauses tasks between steps, with these limits:
+//
+//   - A pause lasts at most an hour. It ends early to avoid the client's own timeouts, for example when a transaction
+//     with locks is ten minutes old.
+//   - The search may skip the pauses right after a call returns. It tries them all if the test uses [World.Clock], or
+//     once one of the test's deadlines or timers has ended a call.
+//   - Inside an Update without a deadline, pauses end 35 s after its start. That leaves 5 s of its default timeout,
+//     which a sleep can still use up.
+//   - If the client resends a lost write and the call succeeds, the search never delivers the original request.
+//   - The search does not advance time just to wake a sleeping goroutine that is not a task.
+//   - Tasks that poll may wait for an hour before the run fails as stuck, whatever [World.WaitFor] says.
+//
+// A search with Reorderings never delays the commit of Update, a client's Close, or the end of a lease in Release.
+//
 // See docs/simulation.md for details.
 package simtest

@@ -1,5 +1,7 @@
 // Package prompt reads the shell's lines from a terminal. The library go-readline-ny edits and draws each line. This
 // package gives it the keys, so that a read can be cancelled, and a pasted block is known before its first line runs.
+//
+// Pasted lines may be indented with tabs. The shell rejects a line with a pasted tab anywhere else.
 package prompt
 
 import (

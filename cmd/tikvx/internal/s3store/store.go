@@ -1,5 +1,13 @@
 // Package s3store implements [backup.Store] on a prefix of an S3 bucket. Credentials, region and endpoint come from the
 // environment and the profiles of the AWS SDK.
+//
+// # Early failures and other services
+//
+// Until a command's first request succeeds, a failure may mean a wrong setting. The command therefore gives up after
+// three attempts (AWS_MAX_ATTEMPTS), or after 20 seconds of throttling (status 429 or 503). The command "backup status"
+// always stops after three attempts, unless it has --verify.
+//
+// If a service rejects If-None-Match with status 400 or 501, uploads omit that header.
 package s3store
 
 import (
