@@ -3,6 +3,8 @@
 //
 //	GOGC=300 go test ./tests/judge -v -run DrawnPrograms -timeout 0 -programs 2000 -first 1
 //
+// That is "make judge", which runs nightly.
+//
 // WaitingPrograms in place of DrawnPrograms checks Bounds.Thorough, on programs with locks, leases, TTLs, sleeps,
 // deadlines and late writes. With "go run ./cmd/simtest" in place of "go test", the searches begin without times.
 //

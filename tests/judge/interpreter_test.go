@@ -1,7 +1,7 @@
 package judge
 
-// The interpreter follows docs/guarantees.md and docs/reference/guarantees.md, and imports nothing. Each call is
-// atomic, and takes no time.
+// The interpreter follows docs/guarantees.md and docs/reference/guarantees.md, and imports nothing. Each call takes
+// no time, and is atomic, except that a raw scan reads one region at a time.
 
 // A store maps each key to its value and its version. A snapshot is a copy.
 type store [len(keys)]struct {
@@ -81,6 +81,7 @@ type thread struct {
 	notes
 	next     int
 	snapshot store
+	page     string // what a raw scan has read in the first of two regions
 	tx       transaction
 	asleep   timer
 	deadline timer
@@ -101,6 +102,7 @@ func (t *thread) skip(ops []op) {
 // giveUp ends the task's transaction, if it has one, and logs the reason.
 func (t *thread) giveUp(reason string) {
 	t.tx = transaction{}
+	t.page = ""
 	t.log += reason
 }
 
@@ -125,6 +127,9 @@ func (s state) step(p program, i int) state {
 		t.giveUp(refused)
 		t.next = len(ops)
 		return s
+	case o.verb == scan && p.split && t.page == "":
+		t.page = s.data.get(0)
+		return s
 	case !s.call(t, o, p.retry):
 		return s
 	}
@@ -137,7 +142,8 @@ func (s *state) call(t *thread, o op, retry bool) (done bool) {
 	case get:
 		t.read(s.data.get(o.key))
 	case scan:
-		t.read(s.data.scan())
+		t.read(t.page + s.data.scan()[len(t.page):])
+		t.page = ""
 	case put:
 		s.write(o)
 	case swap:

@@ -58,10 +58,6 @@ func (s search) adapt(p program) program {
 	if s.bounds.Kills > 0 || !s.bounds.AllOrders {
 		p.retry = true
 	}
-	// If requests interleave, a raw scan of two regions is not atomic.
-	if p.raw && !s.bounds.AllOrders {
-		p.split = false
-	}
 	return p
 }
 
@@ -177,6 +173,10 @@ func TestOutcomesOfChosenPrograms(t *testing.T) {
 			}}},
 		{"a state includes the result of a raw scan", reduced,
 			program{raw: true, tasks: tasksOf([]op{readAll, read("b")}, []op{set("a1"), set("b1")})}},
+		{"a write can fall between the regions of a raw scan", reduced,
+			program{raw: true, split: true, tasks: tasksOf([]op{readAll}, []op{set("a1"), set("b1")})}},
+		{"a write can follow the empty region of a raw scan", reduced,
+			program{raw: true, split: true, tasks: tasksOf([]op{set("a-"), readAll}, []op{set("a1"), set("b1")})}},
 		{"a state includes the result of a transaction's scan", reduced,
 			program{tasks: tasksOf([]op{txn(readAll), read("b")}, []op{updating(set("a1")), updating(set("b1"))})}},
 		{"a killed write may or may not apply", kill,
