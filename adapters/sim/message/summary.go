@@ -38,7 +38,7 @@ type pairList []view.Pair
 
 func (l *pairList) add(key, value []byte, absent bool) {
 	if len(*l) < maxListed {
-		*l = append(*l, view.Pair{Key: view.Printable(key), Value: view.Printable(value), Absent: absent})
+		*l = append(*l, view.NewPair(key, value, absent))
 	}
 }
 

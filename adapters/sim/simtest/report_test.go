@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -13,6 +14,8 @@ import (
 
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/table"
+	"github.com/tikvx/tikvx/app/tuple"
 )
 
 func TestTranscriptShowsFailedAndRawCalls(t *testing.T) {
@@ -40,6 +43,30 @@ func TestTranscriptShowsFailedAndRawCalls(t *testing.T) {
 	})
 	require.Contains(t, raw, `ada: raw get "k" absent; ok`)
 	require.Contains(t, raw, `ada: raw put "k"="v"; fails: unavailable; outcome unknown`)
+}
+
+func TestTranscriptShowsWhatAWriteHasChanged(t *testing.T) {
+	type issue struct {
+		Number      int
+		Text, State string
+	}
+	ids := tuple.Of1[int](tuple.New("issue"))
+	var indexes []table.Index[issue]
+	for i := range 4 { // their keys precede those of the records
+		states := tuple.Of2[string, int](tuple.New(fmt.Sprint("by state ", i)))
+		keyOf := func(i issue) []byte { return states.Key(i.State, i.Number) }
+		indexes = append(indexes, table.Unique(tuple.Space(states), keyOf))
+	}
+	issues := table.New(tuple.Space(ids), func(i issue) []byte { return ids.Key(i.Number) }, indexes...)
+	transcript := Try(t, sim.Config{}, 0, func(w *World, db *app.Client) {
+		for _, state := range []string{"open", "resolved"} {
+			w.NoErr(db.Update(w.Context(), func(ctx context.Context, tx *app.Txn) error {
+				return issues.Put(ctx, tx, issue{1, strings.Repeat("text ", 100), state})
+			}))
+		}
+	}).Transcript.String()
+	require.Contains(t, transcript, `("issue", 1)="…\"State\":\"open\"}"`)
+	require.Contains(t, transcript, `writes ("issue", 1)="…\"State\":\"resolved\"}"`)
 }
 
 func TestLogSaysWhatTheApplicationMet(t *testing.T) {

@@ -122,6 +122,9 @@ type Pair struct {
 	Key    string `json:"key"`
 	Value  string `json:"value,omitempty"`
 	Absent bool   `json:"absent,omitempty"`
+
+	// long has the bytes of a value that Value shortens, up to one more than maxCompared.
+	long string
 }
 
 // Recorder receives the events of a run in order. It may keep them.

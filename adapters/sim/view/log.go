@@ -26,6 +26,7 @@ type Log struct {
 // Record implements [Recorder]. It shortens very long texts.
 func (l *Log) Record(e Event) {
 	e.Text, e.Detail = clip(e.Text), clip(e.Detail)
+	e.Reads, e.Writes = withoutLongValues(e.Reads), withoutLongValues(e.Writes)
 	l.total++
 	if len(l.ring) < l.Limit || l.Limit <= 0 && len(l.ring) < DefaultLimit {
 		l.ring = append(l.ring, e)

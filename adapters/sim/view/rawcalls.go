@@ -13,6 +13,8 @@ type RawCalls struct {
 	// open has the requests of each task since its last call.
 	open  map[string]*rawCall
 	lines []string
+	// versions has the values of the calls that have ended.
+	versions versions
 }
 
 type rawCall struct {
@@ -68,9 +70,11 @@ func (r *RawCalls) End(began time.Duration, task, op, result string) {
 	case c.swap != "":
 		op += " " + c.swap
 	case len(c.writes) > 0:
-		op += " " + describePairs(c.writes, " deleted", true)
+		r.versions.add(c.writes)
+		op += " " + describePairs(c.writes, r.versions.neighbour, " deleted", true)
 	case len(c.reads) > 0:
-		op += " " + describePairs(c.reads, " absent", true)
+		r.versions.add(c.reads)
+		op += " " + describePairs(c.reads, r.versions.neighbour, " absent", true)
 	default:
 		op += " " + strings.Join(abridge(c.keys, 6), " ")
 	}
