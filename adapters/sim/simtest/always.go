@@ -10,6 +10,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/check"
 	"github.com/tikvx/tikvx/adapters/sim/message"
 	"github.com/tikvx/tikvx/adapters/sim/view"
+	"github.com/tikvx/tikvx/internal/tuplecodec"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -22,6 +23,9 @@ import (
 // fails if check is never called.
 func (w *World) Always(name string, check func(data map[string][]byte) error) {
 	w.sched.enter()
+	if w.senders == nil {
+		w.senders = map[ports.Timestamp]view.Event{}
+	}
 	h := w.history()
 	h.addLocks(w.sim.Engine())
 	w.invariants = append(w.invariants, &invariant{
@@ -37,6 +41,13 @@ type invariant struct {
 	earlier map[ports.Timestamp]ports.Timestamp
 	// called is set once check has been called.
 	called bool
+}
+
+// noteSender records which task has begun a transaction, if the failure of an invariant may have to name it.
+func (w *World) noteSender(start ports.Timestamp, c *client) {
+	if w.sched.holdsTurn() && w.senders != nil {
+		w.senders[start] = view.Event{Task: w.sched.caller().lane, Client: c.name}
+	}
 }
 
 // change is a committed version of a key. Its Start is 0 if the key's versions were destroyed.
@@ -59,8 +70,9 @@ func (w *World) checkInvariants() {
 		})
 		for _, inv := range w.invariants {
 			if last, err := inv.replay(changes); err != nil {
-				w.failAt(inv.trace, "check", "Always(%q) fails at timestamp %s, after a commit has written \"%s\": %v", inv.name,
-					message.FormatTS(last.Commit), view.Printable([]byte(last.key)), err)
+				w.failAt(inv.trace, "check", "Always(%q) fails at timestamp %s, after %s has written %s: %v", inv.name,
+					message.FormatTS(last.Commit), w.txnName(last.Start, w.senders[last.Start]),
+					tuplecodec.ReplaceQuoted(quote(last.key)), err)
 			}
 		}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/tuple"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -60,6 +61,20 @@ func TestAlwaysFailsOnABriefState(t *testing.T) {
 		w.NoErr(errors.Join(write(w.Context(), db, "a"), write(w.Context(), db, "b")))
 	})
 	require.Regexp(t, `Always\("pairs"\) fails .* "a": one is alone`, r.Transcript.Failure.Text)
+}
+
+func TestAlwaysNamesTheTransactionAndItsTupleKey(t *testing.T) {
+	test := func(w *World, db *app.Client) {
+		w.NoErr(write(w.Context(), db, "earlier"))
+		w.Always("never", func(map[string][]byte) error { return errors.New("wrong") })
+		w.Go("ada", func(ctx context.Context) error {
+			return write(ctx, db, string(tuple.Of1[int](tuple.New("room")).Key(7)))
+		})
+	}
+	recorded := Try(t, sim.Config{}, 0, test)
+	require.Contains(t, recorded.Failures[0].Text, `after ada's T2 has written ("room", 7): wrong`)
+	plain := attempt(t, sim.Config{}, plan{}, test)
+	require.Regexp(t, `after ada's transaction [\d.]+ has written \("room", 7\): wrong`, plain.Failures[0].Text)
 }
 
 func TestSometimesIsJudgedOverSeveralSeeds(t *testing.T) {

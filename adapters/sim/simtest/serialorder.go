@@ -12,6 +12,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/message"
 	"github.com/tikvx/tikvx/adapters/sim/view"
 	"github.com/tikvx/tikvx/app/record"
+	"github.com/tikvx/tikvx/internal/tuplecodec"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -71,6 +72,7 @@ type followedTxn struct {
 // Follow implements [record.Witness].
 func (r *readWitness) Follow(start ports.Timestamp) *record.Reads {
 	r.w.onTxnBegin(start)
+	r.w.noteSender(start, r.client)
 	o := r.w.serialOrder.Load()
 	if o == nil {
 		return nil
@@ -136,18 +138,14 @@ func checkedReads(results []record.Result) []check.Read {
 
 // failCycle records the failure, with a line for each step of the cycle.
 func (w *World) failCycle(o *serialOrder, cycle []check.Precedence) {
-	var recorded []view.Transaction
-	if w.txns != nil {
-		recorded = w.txns.List()
-	}
 	const noOrderText = "the committed transactions have no serial order"
 	lines := []string{noOrderText + ":"}
 	var steps []view.Precedence
 	for _, p := range cycle {
 		step := view.Precedence{First: message.FormatTS(p.First), Then: message.FormatTS(p.Then), Text: explain(&p)}
 		steps = append(steps, step)
-		lines = append(lines,
-			fmt.Sprintf("%s precedes %s, which %s.", o.name(p.First, recorded), o.name(p.Then, recorded), step.Text))
+		first, then := w.txnName(p.First, o.sender(p.First)), w.txnName(p.Then, o.sender(p.Then))
+		lines = append(lines, fmt.Sprintf("%s precedes %s, which %s.", first, then, tuplecodec.ReplaceQuoted(step.Text)))
 	}
 	f := Failure{Kind: "check", Text: strings.Join(lines, "\n"), Trace: o.trace}
 	w.failures = append(w.failures, f)
@@ -156,14 +154,22 @@ func (w *World) failCycle(o *serialOrder, cycle []check.Precedence) {
 	w.sim.Report(e)
 }
 
-// name returns a transaction's name in the run's transcript and picture, such as "ada's T2". If the run has neither,
-// the start_ts replaces "T2".
-func (o *serialOrder) name(start ports.Timestamp, recorded []view.Transaction) string {
-	var sender view.Event
-	name := "transaction " + message.FormatTS(start)
+// sender returns the task and the client of a transaction, if it was followed.
+func (o *serialOrder) sender(start ports.Timestamp) view.Event {
 	if i := slices.IndexFunc(o.txns, func(t followedTxn) bool { return t.start == start }); i >= 0 {
-		sender = view.Event{Task: o.txns[i].task, Client: o.txns[i].client.name}
+		return view.Event{Task: o.txns[i].task, Client: o.txns[i].client.name}
 	}
+	return view.Event{}
+}
+
+// txnName returns a transaction's name in the run's transcript and picture, such as "ada's T2". If the run has neither,
+// it uses the given sender, and the start_ts replaces "T2".
+func (w *World) txnName(start ports.Timestamp, sender view.Event) string {
+	var recorded []view.Transaction
+	if w.txns != nil {
+		recorded = w.txns.List()
+	}
+	name := "transaction " + message.FormatTS(start)
 	for _, t := range recorded {
 		if t.StartTS == message.FormatTS(start) {
 			name, sender = t.Name, view.Event{Task: t.Task, Client: t.Client}
