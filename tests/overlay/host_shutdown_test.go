@@ -4,11 +4,16 @@ package overlay
 
 import (
 	"context"
+	"fmt"
 	"io"
+	"log"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/signal"
+	"regexp"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -203,4 +208,101 @@ func TestExitAfterTheReturnHidesNoLeak(t *testing.T) {
 	require.Len(t, failed, 1)
 	require.Contains(t, failed[0].Failures[0].Text, "awaitEvents")
 	requirePasses(t, sim.Config{}, 1, test("awaitEvents"))
+}
+
+func TestCleanShutdownNamesTheLineAtWhichMainWaits(t *testing.T) {
+	var waits, started string
+	for name, main := range map[string]func(*app.Client) error{
+		"server": func(*app.Client) error {
+			waits = nextLine()
+			return http.ListenAndServe(":80", answer("ok"))
+		},
+		"sleep": func(*app.Client) error {
+			waits = nextLine()
+			time.Sleep(time.Hour)
+			return nil
+		},
+		"client": func(db *app.Client) error {
+			now, _ := db.Timestamp(context.Background())
+			waits = nextLine()
+			return errorOf(db.WaitForChange(context.Background(), app.SingleKey([]byte("settings")), now))
+		},
+	} {
+		failed := trySeeds(t, sim.Config{}, 1, func(w *simtest.World) {
+			w.RequireCleanShutdown()
+			started = nextLine()
+			w.Host("app", func(context.Context) error { return main(w.Client("app")) })
+		})
+		require.Len(t, failed, 1, name)
+		trace := strings.Split(failed[0].Failures[0].Trace, "\n")
+		require.Equal(t, waits, trace[0], name)
+		require.Contains(t, trace, started, name)
+	}
+}
+
+// withMock returns a test whose host calls a mock server during its shutdown.
+func withMock(closesMock, leaksServer bool, allowed ...string) func(*simtest.World) {
+	return func(w *simtest.World) {
+		var mock *httptest.Server
+		shutDown(func(ctx context.Context) error {
+			if leaksServer {
+				go func() { _ = http.ListenAndServe(":80", answer("ok")) }()
+			}
+			<-ctx.Done()
+			requireGet(w, mock.URL, "ok")
+			return nil
+		}, allowed...)(w)
+		mock = httptest.NewServer(answer("ok"))
+		if closesMock {
+			context.AfterFunc(w.Context(), mock.Close)
+		}
+	}
+}
+
+func TestAdviceForAnOpenMockHidesNoOtherLeak(t *testing.T) {
+	failed := trySeeds(t, sim.Config{}, 1, withMock(false, false))
+	require.Len(t, failed, 1)
+	report := fmt.Sprint(failed[0].Failures)
+	var advised []string
+	for _, match := range regexp.MustCompile(`AllowLeaks\("(.*?)"\)`).FindAllStringSubmatch(report, -1) {
+		advised = append(advised, match[1])
+	}
+	require.NotContains(t, report, "hostnet")
+	requirePasses(t, sim.Config{}, 1, withMock(false, false, advised...))
+	require.Len(t, trySeeds(t, sim.Config{}, 1, withMock(false, true, advised...)), 1, advised)
+
+	require.Contains(t, report, "context.AfterFunc(w.Context(), mock.Close)")
+	requirePasses(t, sim.Config{}, 2, withMock(true, false))
+}
+
+func TestHostThatHasReturnedCannotPanic(t *testing.T) {
+	for name, arm := range map[string]func(){
+		"timer": func() { time.AfterFunc(5*time.Second, func() { panic("the shutdown hangs") }) },
+		"handler": func() {
+			server := &http.Server{Addr: ":80", Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+				time.Sleep(5 * time.Second)
+				var closed map[string]bool
+				closed["store"] = true
+			}), ErrorLog: log.New(io.Discard, "", 0)}
+			go func() { _ = server.ListenAndServe() }()
+			time.AfterFunc(2*time.Second, func() { _ = server.Close() })
+		},
+	} {
+		test := func(shutdownTime time.Duration) func(*simtest.World) {
+			return func(w *simtest.World) {
+				shutDown(func(ctx context.Context) error { arm(); <-ctx.Done(); time.Sleep(shutdownTime); return nil })(w)
+				w.Host("slow", func(context.Context) error {
+					time.Sleep(100 * time.Millisecond)
+					_, _ = get("http://app")
+					time.Sleep(10 * time.Second)
+					return nil
+				})
+				time.Sleep(time.Second)
+			}
+		}
+		require.Empty(t, trySeeds(t, sim.Config{}, 1, test(0)), name)
+		failed := trySeeds(t, sim.Config{}, 1, test(10*time.Second))
+		require.Len(t, failed, 1, name)
+		require.Equal(t, "panic", failed[0].Failures[0].Kind, name)
+	}
 }

@@ -23,10 +23,14 @@ func (e *environment) Recovered(err error) {
 	}
 	w, stack := e.w, callStack()
 	defer w.sched.publish()
-	if w.awaitOwnTurn() != nil && !w.aborted && !w.hosts.ended {
-		w.fail("panic", "%s: in an HTTP handler: %v\n%s", e.Name(), err, stack)
-		w.aborted = true
+	if w.awaitOwnTurn() == nil || w.aborted || w.hosts.ended {
+		return
 	}
+	if s := callerStart(); s != nil && s.returned { // a real process would be gone
+		return
+	}
+	w.fail("panic", "%s: in an HTTP handler: %v\n%s", e.Name(), err, stack)
+	w.aborted = true
 }
 
 // recoveringFunction returns the name of the function whose call of recover has led to the caller.

@@ -1,7 +1,9 @@
 package simtest
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -10,6 +12,8 @@ import (
 //
 // A goroutine that such a host leaves behind then fails the run as that of a task does; see [World.AllowLeaks]. That
 // check omits a host that calls os.Exit before it returns, and a run in which a fault has killed a host or a process.
+//
+// To keep a mock server open for the shutdown, close it with context.AfterFunc(w.Context(), mock.Close).
 func (w *World) RequireCleanShutdown() {
 	defer w.sched.publish()
 	w.sched.enter()
@@ -40,14 +44,25 @@ func (hs *hosts) shutDown() {
 	operations := w.unfinished()
 	for _, h := range hs.all {
 		if h.runs() {
-			w.failAt(h.started, "stuck", "%s has not returned %v after SIGTERM%s", h.machine.Name(), terminationGrace,
-				operations)
+			w.failAt(h.mainTrace(), "stuck", "%s has not returned %v after SIGTERM%s", h.machine.Name(),
+				terminationGrace, operations)
 			operations = "" // list the operations only once
 		}
 	}
 	if len(w.failures) > 0 {
 		w.FailNow()
 	}
+}
+
+// mainTrace returns the call stack at which the host's main function waits, followed by that of [World.Host].
+func (h *host) mainTrace() string {
+	name := fmt.Sprintf("goroutine %d ", h.current.process.task.goroutine)
+	for stack := range strings.SplitSeq(allStacks(), "\n\n") {
+		if header, frames, _ := strings.Cut(stack, "\n"); strings.HasPrefix(header, name) {
+			return framesOf(frames, rootOf(h.w.test)) + "\n" + h.started
+		}
+	}
+	return h.started
 }
 
 // runs reports whether the host's main function is running.

@@ -3,7 +3,9 @@ package simtest
 import (
 	"context"
 	"os"
+	"path"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -110,8 +112,19 @@ func TestLeaksAndPanicsOfDifferentFunctionsKeepTheirTranscripts(t *testing.T) {
 func TestFunctionOfALeak(t *testing.T) {
 	const stack = "sync.(*WaitGroup).Wait(0x1)\n\t/go/wg.go:9 +0x1\n" +
 		"a.io/b.(*T).f(...)\n\t/b/t.go:12\ncreated by a.io/b.New in goroutine 7\n\t/b/t.go:1 +0x2\n"
-	require.Equal(t, "b.(*T).f", functionAt(stack, "/b/t.go:12\n/b/t.go:1"))
-	require.Equal(t, "b.New", functionAt(stack, "/b/t.go:1"))
+	require.Equal(t, "b.(*T).f", functionToAllow(stack, "b"))
+
+	_, self, _, _ := runtime.Caller(0)
+	const wait = "sync.(*Cond).Wait(0x1)\n\t/go/cond.go:9 +0x1\n"
+	const serve = "net/http.(*conn).serve(0x1)\n\t/go/server.go:9 +0x1\n"
+	own := "github.com/tikvx/tikvx/adapters/sim/simtest.wait()\n\t" + path.Dir(self) + "/own.go:1 +0x1\n"
+	for stack, want := range map[string]string{
+		wait + "created by a.io/b.New in goroutine 7\n\t/b/t.go:1 +0x2\n":                              "b.New",
+		wait + own + serve + "created by net/http.(*Server).Serve in goroutine 7\n\t/go/server.go:1\n": "http.(*conn).serve",
+		wait + own: "",
+	} {
+		require.Equal(t, want, functionToAllow(stack, "b"))
+	}
 }
 
 func TestFailureMessagesDifferInMoreThanDigits(t *testing.T) {
