@@ -34,7 +34,8 @@
 //
 // Tasks must not wait for anything outside the bubble, such as network connections or processes. Do not hold a mutex
 // during a client call if another task may wait for that mutex: synctest does not count such a task as blocked, so the
-// clock stops and the call never returns. The run then fails within seconds, and names the line that waits.
+// clock stops and the call never returns. The run then fails within seconds, and names the line that waits. Use the
+// task's context or [World.Context], never that of the testing.T.
 //
 // This command takes the place of go test. Under it a run may wait for mutexes, and the seed also decides the order of
 // goroutines, select, timers and maps, and the numbers of math/rand and crypto/rand:

@@ -23,7 +23,8 @@ var (
 	flagTrace  = flag.String("sim.trace", "", "write the trace of the last run to this file")
 	flagHTML   = flag.String("sim.html", "", "write the picture of the failed run, or else of the last run, to this file")
 
-	flagWorkers = flag.Int("sim.workers", 0, "number of processes that share the runs; each has its own variables")
+	flagWorkers = flag.Int("sim.workers", 0,
+		"number of processes that share the runs; each has its own variables, and skips other tests")
 )
 
 // settings holds the values of the flags. This package's tests set them directly.
