@@ -31,8 +31,11 @@ func (s *session) picture(r *Result, caption string) *view.Picture {
 
 // drawFailure replays a transcript of the failed run, and writes its picture. It returns the report's line about the
 // picture, and the report's excerpt of the hosts' requests and logs.
-func (s *session) drawFailure(failed *Result, transcript *Transcript) (line, excerpt string) {
+func (s *session) drawFailure(failed *Result, transcript *Transcript, spare *spareTime) (line, excerpt string) {
 	s.t.Helper()
+	if !spare.allowsRun(describingShare) {
+		return "no picture:     the test's timeout leaves no time for another run\n", ""
+	}
 	p := replayPlan(transcript)
 	p.draw, p.quiet = true, true
 	r := attempt(s.t, s.cfg, p, s.test)

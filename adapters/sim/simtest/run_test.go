@@ -3,6 +3,7 @@ package simtest
 import (
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -24,7 +25,18 @@ type fakeReporter struct {
 func (*fakeReporter) Helper()                          {}
 func (s *fakeReporter) Errorf(f string, a ...any)      { fmt.Fprintf(s, f, a...) }
 func (s *fakeReporter) Logf(f string, a ...any)        { fmt.Fprintf(&s.logged, f, a...) }
+func (s *fakeReporter) Output() io.Writer              { return continuation{&s.Builder} }
 func (s *fakeReporter) failed(t *testing.T, r *Result) { require.NotNil(t, r, s.String()) }
+
+// continuation removes the indentation that aligns further lines with a message of package testing.
+type continuation struct{ message *strings.Builder }
+
+func (c continuation) Write(p []byte) (int, error) {
+	for line := range strings.Lines(string(p)) {
+		c.message.WriteString(strings.TrimPrefix(line, "    "))
+	}
+	return len(p), nil
+}
 
 // newTestSession returns a session like that of Run or Exhaust, with the given settings and transcript file.
 func newTestSession(t *testing.T, out reporter, cfg sim.Config, s settings, file string, test Test) *session {
