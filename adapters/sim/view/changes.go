@@ -48,8 +48,8 @@ func (v *versions) add(pairs []Pair) {
 // neighbour returns the version with which to compare p, or the zero pair.
 func (v *versions) neighbour(p Pair) Pair { return v.neighbours[p] }
 
-// shorten reduces a long value to the fields that another version lacks, such as `…\"State\":\"open\"}`. Commas separate
-// the fields, as in JSON, so a value in another format may be one field. other is "" if there is no other version.
+// shorten reduces a long value to the fields that another version lacks, such as `…\"State\":\"open\"}`. Commas
+// separate the fields, as in JSON, so a value in another format may be one field. other is "" if there is none.
 func shorten(value, other string) string {
 	if other == "" || other == value || utf8.RuneCountInString(value) <= shownRunes {
 		return head(value, shownRunes)
