@@ -96,11 +96,14 @@ func (c class) draw(seed int) (best program) {
 }
 
 // compare requires each outcome within the search's budget, and no outcome that a cluster cannot have. The two sets
-// differ only if expiries are limited, since one sleep or pause of a search can cause several.
+// differ in two cases. If expiries are limited, one sleep or pause of a search can cause several. And a search that
+// reorders only calls need not put a write between the regions of a raw scan, although the requests' timing may.
 func (s search) compare(t *testing.T, p program) (outcomes, runs int) {
 	p = s.adapt(p)
 	b := s.budget()
-	want := enumerate(p, b, unlimited).outcomes
+	promised := p
+	promised.split = p.split && (s.bounds.AllOrders || s.bounds.Thorough)
+	want := enumerate(promised, b, unlimited).outcomes
 	b.expiries = unlimited
 	possible := enumerate(p, b, unlimited).outcomes
 	t.Log("program:", p)
