@@ -67,7 +67,9 @@ func (s countedStream) RecvMsg(m any) error {
 // A client cancels none of its streams for tokens, including the last one, with which Close returns its share.
 func TestTokenStreamsEndInOrder(t *testing.T) {
 	c, _ := start(t, sim.Config{})
-	c.Do(func(w *sim.World) { w.SetResourceGroup(ports.ResourceGroup{Name: "g", FillRate: 1000, BurstLimit: 1000}) })
+	c.Do(func(w *sim.World) {
+		w.SetResourceGroup(ports.ResourceGroup{Name: "g", FillRate: 1000, BurstLimit: 1000})
+	})
 	var opened, ended atomic.Int64
 	count := grpc.WithChainStreamInterceptor(func(
 		ctx context.Context, d *grpc.StreamDesc, cc *grpc.ClientConn, method string, next grpc.Streamer,
