@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// maxDowntime is the TTL of a feed's GC barrier. While a feed is stopped or failing, the whole cluster keeps its old
-	// versions for that long.
+	// maxDowntime is the age of a position at which its GC barrier expires. While a feed is stopped or failing, the whole
+	// cluster keeps its old versions for that long.
 	maxDowntime = 24 * time.Hour
 	// feedStep is the number of changes after which a feed starts a new transaction.
 	feedStep = 100
@@ -33,6 +33,8 @@ type feed struct {
 	// name also names the GC barrier, so it must be unique in the cluster, across all keyspaces.
 	name    string
 	watched tikvx.KeyRange
+	// options configure the watch. A commit whose old and new values exceed 64 MiB needs a larger tikvx.WatchBuffer.
+	options []tikvx.WatchOption
 	// apply writes the effect of a change with tx, outside the watched range. It can be called again for the same change,
 	// so it must have no other effects. All changes of one commit are applied in one transaction, and must fit into it.
 	// An error stops the feed before that transaction, so return nil for a change that should be skipped.
@@ -52,7 +54,7 @@ func (f feed) run(ctx context.Context) error {
 		return err
 	}
 	protected := position
-	for batch, err := range f.db.Watch(ctx, f.watched, position) {
+	for batch, err := range f.db.Watch(ctx, f.watched, position, f.options...) {
 		if err != nil {
 			return err
 		}
@@ -81,45 +83,54 @@ func (f feed) start(ctx context.Context) (position tikvx.Timestamp, err error) {
 		return 0, errOwnPosition
 	}
 	err = f.db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) (err error) {
-		position, err = f.loadPosition(ctx, tx)
+		position, err = f.lockPosition(ctx, tx)
 		if !errors.Is(err, tikvx.ErrNotFound) {
 			return err
 		}
 		position = tx.StartTS()
 		return f.savePosition(tx, position)
-	})
+	}, tikvx.Pessimistic())
 	return position, err
 }
 
 // protect keeps GC from passing a position. Store the position first, so that the barrier is never ahead of it.
 func (f feed) protect(ctx context.Context, position tikvx.Timestamp) error {
-	return f.db.Admin().SetBarrier(ctx, tikvx.Barrier{Name: "feed-" + f.name, TS: position, TTL: maxDowntime})
+	now, err := f.db.Timestamp(ctx)
+	ttl := position.Time().Add(maxDowntime).Sub(now.Time())
+	if err != nil || ttl < time.Second {
+		return err
+	}
+	return f.db.Admin().SetBarrier(ctx, tikvx.Barrier{Name: "feed-" + f.name, TS: position, TTL: ttl})
 }
 
 // applyBatch applies a batch in steps, because the backlog after a restart can be too large for one transaction. A
-// position is a timestamp, so a step never ends between two changes that have the same commit timestamp.
+// position is a timestamp, so a step never ends between two changes that have the same commit timestamp. If a step with
+// several commits fails, it may have been too large or too slow, so the rest is applied one commit at a time.
 func (f feed) applyBatch(ctx context.Context, from tikvx.Timestamp, batch tikvx.WatchBatch) error {
-	changes := batch.Changes
+	changes, step := batch.Changes, feedStep
 	for {
-		n := min(feedStep, len(changes))
+		n, to := min(step, len(changes)), batch.Through
 		for n < len(changes) && changes[n].CommitTS == changes[n-1].CommitTS {
 			n++
 		}
-		if n == len(changes) {
-			return f.advance(ctx, from, batch.Through, changes)
+		if n < len(changes) {
+			to = changes[n-1].CommitTS
 		}
-		to := changes[n-1].CommitTS
-		if err := f.advance(ctx, from, to, changes[:n]); err != nil {
+		switch err := f.advance(ctx, from, to, changes[:n]); {
+		case err != nil && n > 0 && changes[0].CommitTS != changes[n-1].CommitTS:
+			step = 1
+		case err != nil || n == len(changes):
 			return err
+		default:
+			from, changes = to, changes[n:]
 		}
-		from, changes = to, changes[n:]
 	}
 }
 
 // advance commits the effects of changes together with the new position.
 func (f feed) advance(ctx context.Context, from, to tikvx.Timestamp, changes []tikvx.Change) error {
 	return f.db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
-		if stored, err := f.loadPosition(ctx, tx); err != nil {
+		if stored, err := f.lockPosition(ctx, tx); err != nil {
 			return err
 		} else if stored != from {
 			return errOvertaken
@@ -130,11 +141,11 @@ func (f feed) advance(ctx context.Context, from, to tikvx.Timestamp, changes []t
 			}
 		}
 		return f.savePosition(tx, to)
-	})
+	}, tikvx.Pessimistic())
 }
 
-func (f feed) loadPosition(ctx context.Context, tx *tikvx.Txn) (tikvx.Timestamp, error) {
-	value, err := tx.Get(ctx, positions.Key(f.name))
+func (f feed) lockPosition(ctx context.Context, tx *tikvx.Txn) (tikvx.Timestamp, error) {
+	value, err := tx.GetForUpdate(ctx, positions.Key(f.name))
 	if err != nil {
 		return 0, err
 	}

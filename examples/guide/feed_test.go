@@ -50,8 +50,9 @@ func runFor(ctx context.Context, f feed, d time.Duration) error {
 
 func TestFeedAppliesEachChangeOnceDespiteKillsAndARival(t *testing.T) {
 	simtest.Check(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
-		_, err := journalFeed(db).start(w.Context())
+		position, err := journalFeed(db).start(w.Context())
 		w.NoErr(err)
+		w.NoErr(journalFeed(db).protect(w.Context(), position)) // the first run's start, which the orders must follow
 		w.Go("shop", func(ctx context.Context) error {
 			for i, item := range []string{"a", "b", "c"} {
 				for err := error(tikvx.ErrConflict); err != nil && !errors.Is(err, tikvx.ErrKeyExists); {
@@ -70,8 +71,8 @@ func TestFeedAppliesEachChangeOnceDespiteKillsAndARival(t *testing.T) {
 			})
 		}
 		w.Wait()
-		for began := time.Now(); len(journal(w, db)) < 3 && time.Since(began) < 5*time.Minute; {
-			_ = runFor(w.Context(), journalFeed(db), time.Since(began)+2*time.Second) // a late commit can overtake it
+		for i := 0; len(journal(w, db)) < 3 && i < 8; i++ {
+			_ = runFor(w.Context(), journalFeed(db), 2*time.Second<<i) // a late commit can overtake it
 		}
 		require.Equal(w, "abc", journal(w, db))
 	})
@@ -132,6 +133,67 @@ func TestFeedAppliesABacklogInWholeCommits(t *testing.T) {
 		require.Equal(w, want[:120], journal(w, db))
 		w.NoErr(runFor(ctx, f, 5*time.Second))
 		require.Equal(w, want, journal(w, db))
+	})
+}
+
+// Ten changes together take longer than the default timeout.
+func TestFeedAppliesASlowBacklogCommitByCommit(t *testing.T) {
+	simulate(t, func(w *simtest.World, db *tikvx.Client) {
+		f := journalFeed(db)
+		_, err := f.start(w.Context())
+		w.NoErr(err)
+		for i := range uint64(10) {
+			put(w, db, orders.Key("ada", i), strconv.FormatUint(i, 10))
+		}
+		slow := f
+		slow.apply = func(ctx context.Context, tx *tikvx.Txn, c tikvx.Change) error {
+			time.Sleep(5 * time.Second) // virtual time
+			return f.apply(ctx, tx, c)
+		}
+		ctx, cancel := context.WithCancel(w.Context())
+		defer time.AfterFunc(2*time.Minute, cancel).Stop()
+		require.ErrorIs(w, slow.run(ctx), context.Canceled)
+		require.Equal(w, "0123456789", journal(w, db))
+	})
+}
+
+func TestRetriesOfAStuckFeedDoNotExtendItsBarrier(t *testing.T) {
+	simulate(t, func(w *simtest.World, db *tikvx.Client) {
+		f := journalFeed(db)
+		position, err := f.start(w.Context())
+		w.NoErr(err)
+		time.Sleep(10 * time.Minute) // virtual time
+		w.NoErr(f.protect(w.Context(), position))
+		state, err := db.Admin().GCState(w.Context())
+		w.NoErr(err)
+		require.InDelta(w, maxDowntime-10*time.Minute, state.Barriers[0].TTL, float64(5*time.Second))
+	})
+}
+
+func TestRivalFeedsApplyAChangeOnceDespiteAdvance(t *testing.T) {
+	simulate(t, func(w *simtest.World, db *tikvx.Client) {
+		f := journalFeed(db)
+		_, err := f.start(w.Context())
+		w.NoErr(err)
+		put(w, db, orders.Key("ada", 1), "a")
+		for i, name := range []string{"feed", "rival"} {
+			late := f
+			late.apply = func(ctx context.Context, tx *tikvx.Txn, c tikvx.Change) error {
+				time.Sleep(time.Duration(2+i) * time.Second) // virtual time
+				if _, err := tx.Advance(ctx); err != nil {
+					return err
+				}
+				return f.apply(ctx, tx, c)
+			}
+			w.Go(name, func(ctx context.Context) error {
+				if err := runFor(ctx, late, 10*time.Second); !errors.Is(err, errOvertaken) {
+					return err
+				}
+				return nil
+			})
+		}
+		w.Wait()
+		require.Equal(w, "a", journal(w, db))
 	})
 }
 

@@ -2,7 +2,9 @@ package guide
 
 import (
 	"context"
+	"errors"
 	"time"
+	"unicode/utf8"
 
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/app/table"
@@ -25,8 +27,14 @@ var (
 		table.Sorted(tuple.Space(byExpiry), func(s session) []byte { return byExpiry.Key(s.Expires.UnixMilli()) }))
 )
 
+// errNotText rejects a string that JSON would store with other bytes.
+var errNotText = errors.New("a session's ID and user must be valid UTF-8")
+
 // startSession stores a session that expires after ttl. It replaces any session that has the same ID.
 func startSession(ctx context.Context, tx *tikvx.Txn, id, user string, ttl time.Duration) error {
+	if !utf8.ValidString(id) || !utf8.ValidString(user) {
+		return errNotText
+	}
 	return sessions.Put(ctx, tx, session{ID: id, User: user, Expires: tx.StartTS().Time().Add(ttl).UTC()})
 }
 
@@ -57,7 +65,8 @@ func listSessions(ctx context.Context, snapshot *tikvx.Snapshot, cursor string) 
 }
 
 // sweepSessions deletes the expired sessions, in one transaction for each page. Call it regularly, also after errors.
-// Concurrent calls are safe, but conflict with each other.
+// Concurrent calls are safe, but conflict with each other. A record that cannot be decoded stops each call with
+// table.ErrCorrupt, until it is repaired.
 //
 // Each call steps over the index entries that earlier calls have deleted, until GC and compaction remove them. If that
 // becomes slow, begin the range where the last call has ended, as examples/expiry does.

@@ -117,3 +117,11 @@ func TestExpiredSessionsAreHiddenAndThenSwept(t *testing.T) {
 		require.Equal(w, []string{"live"}, storedSessions(w, db))
 	})
 }
+
+func TestSessionRejectsAUserThatJSONWouldChange(t *testing.T) {
+	simulate(t, func(w *simtest.World, db *tikvx.Client) {
+		require.ErrorIs(w, db.Update(w.Context(), func(ctx context.Context, tx *tikvx.Txn) error {
+			return startSession(ctx, tx, "1", "ad\xffa", time.Hour)
+		}), errNotText)
+	})
+}
