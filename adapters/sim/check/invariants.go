@@ -554,9 +554,19 @@ func (m *Invariants) onAborted(t *txnState, k *keyState) {
 	switch {
 	case t.commit != 0:
 		m.report("%d is committed at %d, and rolled back on %q", t.start, t.commit, m.name(k))
-	case !t.primary.empty() && !bytes.Equal(m.name(k), m.primary(t)) && !t.async && m.holdsPrimary(t):
+	case !t.primary.empty() && !bytes.Equal(m.name(k), m.primary(t)) && !t.async && m.holdsPrimary(t) &&
+		!m.rolledBackWithoutRecord(t):
 		m.report("%d is rolled back on %q while its primary is locked", t.start, m.name(k))
 	}
+}
+
+// rolledBackWithoutRecord reports whether a store has confirmed a rollback, and could not record it on the primary.
+// TiKV writes no unprotected rollback record where another transaction has committed at the start_ts (tikv:
+// src/storage/txn/actions/check_txn_status.rs, make_rollback). A late prewrite can then still lock the primary.
+func (m *Invariants) rolledBackWithoutRecord(t *txnState) bool {
+	return t.answered == Aborted && slices.ContainsFunc(m.data.Writes(m.primary(t)), func(w mvcc.Write) bool {
+		return w.CommitTS == t.start && w.StartTS != t.start && !w.OverlappedRollback
+	})
 }
 
 // Answered checks a reply against earlier replies. No transaction may be reported as both committed and rolled back.
