@@ -276,7 +276,7 @@ var engineGuarantees = []guarantee{
 		"TestAdvanceReadsNewCommitsAndForgetsEarlierReads",
 		"TestAdvanceSeesACommitWhoseLockWasPassed",
 	}},
-	{"Failed statements stay repeatable", []string{
+	{"A failed statement's reads stay repeatable", []string{
 		"TestReadOfAFailedStatementIsRepeatable",
 		"TestPrimaryKeptForTheTxnIDConflictsOnlyWithARival",
 	}},
