@@ -40,9 +40,10 @@ func (Access) Superseded(ctx context.Context, r Reader, keys [][]byte) (_ []KV, 
 	return t.readSuperseded(ctx, op, keys)
 }
 
-// MarkConflict makes e a cause for [Client.Update] to retry the transaction for which [Access.Superseded] has returned
-// a key, and returns e.
-func (Access) MarkConflict(r Reader, e *Error) *Error {
+// Conflict returns an [ErrConflict] for a key that [Access.Superseded] has returned. [Client.Update] retries the
+// transaction after it.
+func (Access) Conflict(r Reader, op string, key []byte, text string) *Error {
+	e := &Error{Code: ErrConflict, Op: op, Outcome: Aborted, Key: bytes.Clone(key), Text: text}
 	if t := txnOf(r); t != nil {
 		return t.attribute(e, &sm.Failure{Code: sm.FailConflict})
 	}

@@ -92,8 +92,8 @@ func (ix Index[R]) mismatch(r app.Reader, entry []byte) error {
 
 // moved returns the error for a key whose locked version does not match the index at the read timestamp.
 func (ix Index[R]) moved(r app.Reader, key []byte) error {
-	return app.Access{}.MarkConflict(r, newError(app.ErrConflict, key,
-		"another transaction has changed a locked record's keys in the index %s; retry this transaction", ix.name))
+	return app.Access{}.Conflict(r, "table", key,
+		"another transaction has changed a locked record's keys in the index "+ix.name+"; retry this transaction")
 }
 
 func (ix Index[R]) duplicateText() string {
