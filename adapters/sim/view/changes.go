@@ -1,7 +1,7 @@
 package view
 
 import (
-	"slices"
+	"fmt"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -18,56 +18,45 @@ const (
 	leadingRunes = 12
 )
 
-// versions links the values that each key has had in a run. The zero value is ready to use.
-type versions struct {
-	// latest maps each key to the newest of its values.
-	latest map[string]Pair
-	// neighbours maps each value to the one before it, and the first value of a key to the second.
-	neighbours map[Pair]Pair
-}
-
-// add notes the values that are new.
-func (v *versions) add(pairs []Pair) {
-	if v.latest == nil {
-		v.latest = map[string]Pair{}
-		v.neighbours = map[Pair]Pair{}
-	}
-	for _, p := range pairs {
-		if _, known := v.neighbours[p]; known || p.Absent {
-			continue
-		}
-		before, found := v.latest[p.Key]
-		v.latest[p.Key] = p
-		v.neighbours[p] = before
-		if found && v.neighbours[before] == (Pair{}) {
-			v.neighbours[before] = p
-		}
-	}
-}
-
-// neighbour returns the version with which to compare p, or the zero pair.
-func (v *versions) neighbour(p Pair) Pair { return v.neighbours[p] }
-
-// shorten reduces a long value to the fields that another version lacks, such as `…\"State\":\"open\"}`. Commas
-// separate the fields, as in JSON, so a value in another format may be one field. other is "" if there is none.
-func shorten(value, other string) string {
+// describeValue quotes a value. It reduces a long one to the fields that differ from another version, and names those
+// that only the other has: `"…\"Rev\":2}" (without "\"Owner\":7")`. other is "" if there is none.
+func describeValue(value, other string) string {
 	if other == "" || other == value || utf8.RuneCountInString(value) <= shownRunes {
-		return head(value, shownRunes)
+		return `"` + head(value, shownRunes) + `"`
 	}
-	otherFields := strings.Split(other, ",")
-	var shown []span
-	offset := 0
-	for field := range strings.SplitSeq(value, ",") {
-		if len(shown) < shownFields && !slices.Contains(otherFields, field) {
-			s := changeIn(field, otherFields)
-			shown = append(shown, span{offset + s.from, offset + s.to})
+	var changed []span
+	var removed []string
+	for _, e := range editsOf(value, other) {
+		offset := e.offset
+		for _, field := range e.fields {
+			s := changeIn(field, e.others)
+			changed = append(changed, span{offset + s.from, offset + s.to})
+			offset += len(field) + len(",")
 		}
-		offset += len(field) + len(",")
+		removed = append(removed, e.removed()...)
 	}
-	if len(shown) == 0 { // fields were only added to the other version, or moved
-		shown = append(shown, changeIn(value, []string{other}))
+	if len(changed) == 0 { // show where the first field was removed
+		changed = append(changed, changeIn(value, []string{other}))
 	}
-	return joinSpans(value, shown)
+	text := `"` + joinSpans(value, changed[:min(len(changed), shownFields)]) + `"`
+	return text + describeOmissions(removed, max(len(changed)-shownFields, 0))
+}
+
+// describeOmissions names the first removed fields, and counts the others together with more changes.
+func describeOmissions(removed []string, more int) string {
+	var notes []string
+	for _, field := range removed[:min(len(removed), shownFields)] {
+		notes = append(notes, `without "`+head(field, fieldRunes)+`"`)
+	}
+	switch more += len(removed) - len(notes); {
+	case more == 1:
+		notes = append(notes, "and 1 more change")
+	case more > 1:
+		notes = append(notes, fmt.Sprintf("and %d more changes", more))
+	case len(notes) == 0:
+		return ""
+	}
+	return " (" + strings.Join(notes, ", ") + ")"
 }
 
 // span is a range of a text's bytes.

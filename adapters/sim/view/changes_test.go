@@ -17,13 +17,67 @@ func TestLongValueIsReducedToItsChanges(t *testing.T) {
 		"last field":       {id + "state:done}", id + "state:open}", "…state:done}"},
 		"adjacent fields":  {id + "a:1,b:1,c:0}", id + "a:0,b:0,c:0}", "…a:1,b:1…"},
 		"distant fields":   {"a:1," + id + "b:1}", "a:0," + id + "b:0}", "a:1…b:1}"},
-		"many fields":      {id + "1,2,3,4,5", id + "0", "…1,2,3,4…"},
-		"removed field":    {id + "last:0}", id + "owner:ada,last:0}", "…rt is empty,last:0}"},
 		"long field":       {filler + "new", filler + "old", "…" + strings.Repeat("é", leadingRunes) + "new"},
 		"truncated":        {filler, filler + "old", "…" + strings.Repeat("é", leadingRunes)},
 		"escapes are kept": {"k" + strings.Repeat(`\x00`, 9), "", "k" + strings.Repeat(`\x00`, 7) + "…"},
 	} {
-		require.Equal(t, c.want, shorten(c.value, c.other), name)
+		require.Equal(t, `"`+c.want+`"`, describeValue(c.value, c.other), name)
+	}
+}
+
+func TestNoChangedFieldIsHidden(t *testing.T) {
+	const id = "{project:shop,number:1,title:the cart is empty,"
+	for name, c := range map[string]struct{ value, other, want string }{
+		"equal to another":     {"rev:2,s:done,n:1,s:done,n:2}", "rev:1,s:done,n:1,s:todo,n:2}", `"…rev:2…s:done…"`},
+		"exchanged":            {"s:b,n:1,s:a,n:2}", "s:a,n:1,s:b,n:2}", `"…s:b…s:a…"`},
+		"inserted":             {"new:1,a:0,b:0,rev:2}", "a:0,b:0,rev:1}", `"…new:1…rev:2}"`},
+		"removed":              {"last:0}", "owner:ada,last:0}", `"…rt is empty,last:0}" (without "owner:ada")`},
+		"removed and changed":  {"q:1,rev:2}", "owner:ada,q:1,rev:1}", `"…rev:2}" (without "owner:ada")`},
+		"removed beside":       {"rev:2}", "owner:ada,rev:1}", `"…rev:2}" (without "owner:ada")`},
+		"another in its place": {"done:1}", "owner:ada}", `"…done:1}" (without "owner:ada}")`},
+		"removed element":      {"7,9,rev:2}", "7,8,9,rev:1}", `"…rev:2}" (without "8")`},
+		"five changes":         {"1,2,3,4,5", "0", `"…1,2,3,4…" (and 1 more change)`},
+		"long edit":            {strings.Repeat("1,", 40), strings.Repeat("0,", 40), `"…1,1,1,1…" (and 36 more changes)`},
+	} {
+		require.Equal(t, c.want, describeValue(id+c.value, id+c.other), name)
+	}
+}
+
+func TestWriteIsComparedWithTheVersionThatItReplaces(t *testing.T) {
+	order := func(fields string) []Pair { return []Pair{{Key: "k", Value: strings.Repeat("x", shownRunes) + fields}} }
+	first, moved, paid := order(",London,open,0"), order(",Paris,open,0"), order(",Paris,open,50")
+	const reverted = `"k"="…London…0"`
+
+	lines := linesOf(Event{Writes: first}, Event{Writes: moved}, Event{Writes: paid},
+		Event{Writes: order(",London,open,7"), Outcome: Aborted}, Event{Writes: first}, Event{Reads: first})
+	require.Equal(t, `writes "k"="…London…"`, lines[0])
+	require.Equal(t, []string{"writes " + reverted, "reads " + reverted}, lines[4:])
+
+	var txns Transactions
+	txns.Record(Event{Kind: Send, Txn: "stale", Reads: first})
+	txns.Record(Event{Kind: Send, Txn: "other", Writes: paid})
+	txns.Record(Event{Kind: Send, Txn: "stale", Writes: order(",London,sent,0")})
+	require.Contains(t, txns.List()[0].String(), `writes "k"="…London,sent,0"`)
+
+	var raw RawCalls
+	for _, writes := range [][]Pair{first, moved, paid, first} {
+		raw.Record(Event{Kind: Send, Verb: "RawPut", Writes: writes})
+		raw.End(0, "", "raw put", "ok")
+	}
+	require.Contains(t, raw.Lines()[3], reverted)
+}
+
+func TestKeyThatAFailureNamesIsShown(t *testing.T) {
+	for key, named := range map[string]string{"k": `"k"`, `x\x00\x00\ak`: `"k"`, `\x02id\x00\x15\x01`: `("id", 1)`} {
+		var writes []Pair
+		for i := range shownPairs {
+			writes = append(writes, Pair{Key: fmt.Sprint(i), Value: "v"})
+		}
+		var txns Transactions
+		txns.Record(Event{Kind: Send, Txn: "1", Writes: append(writes, Pair{Key: key, Value: "-1"})})
+		require.NotContains(t, txns.List()[0].String(), `="-1"`)
+		txns.Record(Event{Kind: Failure, Text: "after T1 has written " + named + ": negative"})
+		require.Contains(t, txns.List()[0].String(), `writes "`+key+`"="-1"`)
 	}
 }
 
@@ -50,7 +104,7 @@ func TestVersionsOfARecordDiffer(t *testing.T) {
 		`writes "k"="…open"`,
 		`writes "k"="…done"`,
 		`reads "k"="…done"`,
-		`reads "k"="…ada…"; writes "k"="…bob…"`,
+		`reads "k"="…ada…"; writes "k"="…bob,open"`,
 	}, linesOf(
 		Event{Writes: record("ada", "open")},
 		Event{Writes: record("ada", "done")},

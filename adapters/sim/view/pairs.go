@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/tikvx/tikvx/internal/tuplecodec"
 )
 
 // shownPairs is the number of reads, and of writes, in a line of a transcript.
@@ -11,6 +13,9 @@ const shownPairs = 6
 
 // maxCompared is the number of bytes of a value in which a transcript can find a change.
 const maxCompared = 16 << 10
+
+// keyspacePrefixLength is the number of bytes that a keyspace puts before each key.
+const keyspacePrefixLength = 4
 
 // NewPair returns the pair of a key and its value, each as [Printable] gives it. For a value that Printable shortens,
 // a transcript can still show a change within the first 16 KiB.
@@ -60,20 +65,34 @@ func (p Pair) pointsInto(records []Pair) bool {
 	})
 }
 
-// entriesLast moves the index entries to the end of a list that is too long to be shown in full.
-func entriesLast(pairs []Pair, isEntry func(Pair) bool) []Pair {
+// namedIn reports whether a text has the pair's key, quoted or as a tuple, with or without a keyspace's prefix.
+func (p Pair) namedIn(text string) bool {
+	if text == "" {
+		return false
+	}
+	forms := []string{p.Key}
+	if key, err := strconv.Unquote(`"` + p.Key + `"`); err == nil && len(key) > keyspacePrefixLength && key[0] == 'x' {
+		forms = append(forms, Printable([]byte(key[keyspacePrefixLength:])))
+	}
+	return slices.ContainsFunc(quoteKeys(forms), func(quoted string) bool {
+		return strings.Contains(text, quoted) || strings.Contains(text, tuplecodec.ReplaceQuoted(quoted))
+	})
+}
+
+// moveLast moves the pairs that match to the end of a list that is too long to be shown in full.
+func moveLast(pairs []Pair, matches func(Pair) bool) []Pair {
 	if len(pairs) <= shownPairs {
 		return pairs
 	}
-	var records, entries []Pair
+	var first, last []Pair
 	for _, p := range pairs {
-		if isEntry(p) {
-			entries = append(entries, p)
+		if matches(p) {
+			last = append(last, p)
 		} else {
-			records = append(records, p)
+			first = append(first, p)
 		}
 	}
-	return append(records, entries...)
+	return append(first, last...)
 }
 
 // describePairs lists the first pairs. A long value is reduced to what distinguishes it from the version that other
@@ -84,7 +103,7 @@ func describePairs(pairs []Pair, other func(Pair) Pair, absent string, partial b
 		if p.Absent {
 			words[i] = `"` + p.Key + `"` + absent
 		} else {
-			words[i] = `"` + p.Key + `"="` + shorten(p.text(), other(p).text()) + `"`
+			words[i] = `"` + p.Key + `"=` + describeValue(p.text(), other(p).text())
 		}
 	}
 	if partial && len(pairs) == maxPairs {

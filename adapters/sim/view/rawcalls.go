@@ -70,11 +70,11 @@ func (r *RawCalls) End(began time.Duration, task, op, result string) {
 	case c.swap != "":
 		op += " " + c.swap
 	case len(c.writes) > 0:
-		r.versions.add(c.writes)
-		op += " " + describePairs(c.writes, r.versions.neighbour, " deleted", true)
+		replaced := r.versions.write(c.writes, result == "ok")
+		op += " " + describePairs(c.writes, r.versions.other(replaced), " deleted", true)
 	case len(c.reads) > 0:
-		r.versions.add(c.reads)
-		op += " " + describePairs(c.reads, r.versions.neighbour, " absent", true)
+		replaced := r.versions.write(c.reads, true) // a raw read returns the current values
+		op += " " + describePairs(c.reads, r.versions.other(replaced), " absent", true)
 	default:
 		op += " " + strings.Join(abridge(c.keys, 6), " ")
 	}
