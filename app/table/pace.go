@@ -101,10 +101,10 @@ func (t *Table[R]) update(ctx context.Context, db *app.Client, p *pace, f func(*
 		return err
 	}
 	for last := error(nil); ; {
-		began := time.Now()
+		began := readClock(db)
 		p.step = step{}
 		err := t.attempt(ctx, db, p.slow, f)
-		p.slow = errors.Is(err, app.ErrTxnTooOld) || time.Since(began) > tableformat.MaxAge/2
+		p.slow = errors.Is(err, app.ErrTxnTooOld) || readClock(db).Sub(began) > tableformat.MaxAge/2
 		switch {
 		case err == nil:
 			p.succeeded()
@@ -153,11 +153,22 @@ func (t *Table[R]) attempt(ctx context.Context, db *app.Client, slow bool, f fun
 	return err
 }
 
+// readClock returns the current time. Like sleep, it does not make a search try all times if a test's set-up calls it.
+func readClock(db *app.Client) time.Time {
+	defer hideClockInSetUp(db)()
+	return time.Now()
+}
+
 // sleep waits for d, or until ctx is done or the client is closed. The next transaction reports those two.
 func sleep(ctx context.Context, db *app.Client, d time.Duration) {
+	defer hideClockInSetUp(db)()
 	select {
 	case <-time.After(d):
 	case <-ctx.Done():
 	case <-db.Done():
 	}
+}
+
+func hideClockInSetUp(db *app.Client) (end func()) {
+	return app.AccessOf(db.SnapshotAt(0)).Search().HideClockInSetUp()
 }

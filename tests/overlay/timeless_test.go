@@ -20,6 +20,8 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/table"
+	"github.com/tikvx/tikvx/app/tuple"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -122,6 +124,32 @@ func requireReached(t *testing.T, cfg sim.Config, outcome string, test searchedT
 	require.Contains(t, found, outcome)
 	want, _ := test.withTimes().search(t, cfg, thoroughSearch)
 	require.Equal(t, want, found)
+}
+
+func TestBuildNeedsTimesOnlyInATask(t *testing.T) {
+	ids, names := tuple.Of1[string](tuple.New("id")), tuple.Of1[string](tuple.New("name"))
+	people := table.New(tuple.Space(ids), ids.Key, table.Unique(tuple.Space(names), names.Key))
+	for name, inTask := range map[string]bool{"setup": false, "task": true} {
+		t.Run(name, func(t *testing.T) {
+			log := searchLog(t, func() {
+				simtest.Exhaust(t, sim.Config{}, thoroughSearch, func(w *simtest.World, db *app.Client) {
+					build := func(ctx context.Context) error { return people.Build(ctx, db, table.BuildOptions{}) }
+					w.NoErr(build(w.Context()))
+					if inTask {
+						w.Go("builder", func(ctx context.Context) error { _ = build(ctx); return nil })
+					}
+					w.Go("reader", func(ctx context.Context) error { readX(ctx, db); return nil })
+					w.Wait()
+				})
+			})
+			if log != "" {
+				require.NotContains(t, log, "the test uses a clock or a timer")
+			}
+			if log != "" && inTask { // a search without Reduce has all times
+				require.Contains(t, log, "the search starts over without Reduce")
+			}
+		})
+	}
 }
 
 // Each test can notice a pause, and in another way.

@@ -1,5 +1,5 @@
-// Package search connects the layers that are built on the client's calls, leases and client-go's API, to the search of
-// package simtest. The search could otherwise not tell their calls and timestamps from those of the application.
+// Package search connects the layers that are built on the client's calls, leases, tables and client-go's API, to the
+// search of package simtest. It could otherwise not tell their calls and timestamps from those of the application.
 package search
 
 import (
@@ -23,6 +23,9 @@ type Hooks interface {
 	OnFinish(start ports.Timestamp)
 	// OnTimestampUse reports that the application may depend on timestamps. It is called on any goroutine.
 	OnTimestampUse(feature string)
+	// HideClockInSetUp reports that the caller's uses of the clock until end do not count, if it is the test's own
+	// goroutine and the search has not begun. The caller must run no code of the application until then.
+	HideClockInSetUp() (end func())
 
 	// OnLease reports a new lease, which ends with ctx, or by the margin before it expires. Its goroutines call the
 	// result before they act, and block in it while the search pauses them.
@@ -47,6 +50,7 @@ type none struct{}
 func (none) BeginOperation(context.Context, string) func() { return func() {} }
 func (none) ContinueOperation() func()                     { return func() {} }
 func (none) HideTimestamps(ports.Timestamp) func()         { return func() {} }
+func (none) HideClockInSetUp() func()                      { return func() {} }
 func (none) OnFinish(ports.Timestamp)                      {}
 func (none) OnTimestampUse(string)                         {}
 func (none) OnLeaseRecord(_ []byte, _, _ ports.Timestamp)  {}
