@@ -100,12 +100,6 @@ func TestInvariantsAccept(t *testing.T) {
 			d.resolve(0)
 		},
 		"secondary rolled back, its primary never came": func(d *fakeDB) { d.lock("b"); d.rollback("b") },
-		"primary locked late, after a rollback without a record": func(d *fakeDB) {
-			d.records["a"] = []mvcc.Write{{StartTS: 9, CommitTS: 10}}
-			d.Answered(&ports.BatchRollbackRequest{StartTS: 10, Keys: [][]byte{[]byte("a")}}, &ports.BatchRollbackReply{})
-			d.lock("a", "b")
-			d.rollback("b")
-		},
 		"read of the newest": func(d *fakeDB) {
 			d.read(ports.MaxTimestamp, "a")
 			d.lock("a")
@@ -122,6 +116,20 @@ func TestInvariantsAccept(t *testing.T) {
 		d := newDisk()
 		run(d)
 		require.Empty(t, d.Wrong(), name)
+	}
+}
+
+// Another transaction has committed the primary at the start_ts, so a rollback leaves no record there.
+func TestLatePrimaryLockIsExcusedOnlyAfterARollback(t *testing.T) {
+	for _, rolledBack := range []bool{false, true} {
+		d := newDisk()
+		d.records["a"] = []mvcc.Write{{StartTS: 9, CommitTS: 10}}
+		if rolledBack {
+			d.Answered(&ports.BatchRollbackRequest{StartTS: 10, Keys: [][]byte{[]byte("a")}}, &ports.BatchRollbackReply{})
+		}
+		d.lock("a", "b")
+		d.rollback("b")
+		require.Equal(t, rolledBack, len(d.Wrong()) == 0, d.Wrong())
 	}
 }
 
@@ -152,11 +160,6 @@ func TestInvariantsReject(t *testing.T) {
 		{"and rolled back on \"b\"", func(d *fakeDB) { d.lock("a", "b"); d.commit(15, "a"); d.rollback("b") }},
 		{"is rolled back, and committed", func(d *fakeDB) { d.lock("a"); d.rollback("a"); d.commit(15, "a") }},
 		{"while its primary is locked", func(d *fakeDB) { d.lock("a", "b"); d.rollback("b") }},
-		{"while its primary is locked", func(d *fakeDB) {
-			d.records["a"] = []mvcc.Write{{StartTS: 9, CommitTS: 10}}
-			d.lock("a", "b")
-			d.rollback("b")
-		}},
 		{"over a version of 13", func(d *fakeDB) {
 			d.records["a"] = []mvcc.Write{{StartTS: 9, CommitTS: 13}}
 			d.lock("a")
