@@ -279,10 +279,9 @@ func TestHostThatHasReturnedCannotPanic(t *testing.T) {
 	for name, arm := range map[string]func(){
 		"timer": func() { time.AfterFunc(5*time.Second, func() { panic("the shutdown hangs") }) },
 		"handler": func() {
-			server := &http.Server{Addr: ":80", Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+			server := &http.Server{Addr: ":80", Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				time.Sleep(5 * time.Second)
-				var closed map[string]bool
-				closed["store"] = true
+				_, _ = io.WriteString(w, r.TLS.ServerName) // panics, since the request has no TLS
 			}), ErrorLog: log.New(io.Discard, "", 0)}
 			go func() { _ = server.ListenAndServe() }()
 			time.AfterFunc(2*time.Second, func() { _ = server.Close() })
