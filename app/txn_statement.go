@@ -33,7 +33,7 @@ import (
 // If fn returns an error or panics, all locks that only this statement took are released, but fn's reads still count as
 // the transaction's reads. If the primary was released, the commit locks it again, as [Txn.Lock] describes. To keep
 // fn's reads repeatable, the client may read their keys once more before the release; if that read fails, those keys
-// stay locked until the transaction finishes.
+// stay locked until the transaction finishes. The primary is never released once [Txn.ID] has succeeded.
 //
 // # Reads before the statement
 //

@@ -52,7 +52,7 @@ type Config struct {
 	// versions for writes. NoGCStates and Quotas select the behaviour of PD 8.5.
 	TiKV85 bool
 	// NoGCStates simulates PD 8.5, which has service safe points and etcd keys instead of GC states ([ports.ServiceGC]).
-	// [World.SetGCStates] upgrades PD.
+	// GC barriers are then unavailable with a GCLife of up to nine minutes. [World.SetGCStates] upgrades PD.
 	NoGCStates bool
 	// LeftDerive makes the lower half of a split region keep the region ID, instead of the upper half (TiKV:
 	// raftstore.right-derive-when-split is false).

@@ -18,7 +18,9 @@
 //  5. A run of a statement reads at one timestamp, and is repeated if it has read and then locks a newer version.
 //  6. A call that fails reveals no version to the application, and releases its locks.
 //  7. The commit timestamp is above every timestamp at which the transaction has read.
-//  8. A key that a store may have known as the primary is part of the commit, so that a rollback there is final.
+//  8. A key that a store may have known as the primary is part of the commit, so that a rollback there is final. If a
+//     failed call has released that key, the commit locks it again. Unless the key is written or asserted, the commit
+//     waits at most three seconds for it, and is then a conflict.
 //  9. Advance moves the read timestamp to a new timestamp. The transaction has then not read: its earlier reads of
 //     unlocked keys are no longer protected.
 //  10. A lock with [LockOptions].At follows rule 3 or 4 with that timestamp as the read timestamp of its keys, whether

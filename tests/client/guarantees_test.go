@@ -280,7 +280,7 @@ var engineGuarantees = []guarantee{
 		"TestReadOfAFailedStatementIsRepeatable",
 		"TestPrimaryKeptForTheTxnIDConflictsOnlyWithARival",
 	}},
-	{"Omitted entries are reads", []string{
+	{"Marked writes count as reads", []string{
 		"TestOmittedEntryThatHidesAChangeAbortsTheTransaction",
 		"TestOmittedEntryThatHidesNothingCanBeOverwritten",
 	}},
@@ -298,7 +298,7 @@ var engineGuarantees = []guarantee{
 	}},
 	{"Long waits are cheap", []string{"TestWaitsSendFewRequests"}},
 	{"Fair locking in statements", []string{"TestStatementsWaitInOrder", "TestStatementIsFair"}},
-	{"An overtaken statement keeps its rank", []string{"TestStatementKeepsItsPlaceWhenItsWaitIsRenewed"}},
+	{"A waiting statement keeps its place", []string{"TestStatementKeepsItsPlaceWhenItsWaitIsRenewed"}},
 }
 
 // recipes lists the recipes against write skew.

@@ -93,7 +93,16 @@
 // After a violation the search is repeated breadth first, to find the shortest transcript. `make explore` prints the
 // transcript, one step per line, and the violation. A transcript that is committed to testdata under its
 // configuration's name becomes a test: see [Explorer.Replay]. The existing transcripts come from bugs that tests inject
-// into stores and clients.
+// into stores and clients. A transcript uses this notation:
+//
+//	c1                    the first client
+//	T1, T2                timestamps; a transaction is named after its start timestamp
+//	c1: … → ok            a store executes the client's request
+//	c1 hears              the reply reaches the client
+//	# c1 reads a = "T0"   a comment with the values in the preceding reply, which Replay ignores
+//
+// "T0" is the initial value of the keys in [Config].Stored. A transaction writes its own name as the value, unless its
+// program sets Value.
 //
 // TestDrawnPrograms searches random programs, which combine calls in more ways than the committed configurations do.
 //
