@@ -278,6 +278,12 @@ func TestAdviceForAnOpenMockHidesNoOtherLeak(t *testing.T) {
 func TestHostThatHasReturnedCannotPanic(t *testing.T) {
 	for name, arm := range map[string]func(){
 		"timer": func() { time.AfterFunc(5*time.Second, func() { panic("the shutdown hangs") }) },
+		"deferred function": func() {
+			time.AfterFunc(5*time.Second, func() {
+				defer func() { panic("the cleanup fails too") }()
+				panic("the shutdown hangs")
+			})
+		},
 		"handler": func() {
 			server := &http.Server{Addr: ":80", Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				time.Sleep(5 * time.Second)
