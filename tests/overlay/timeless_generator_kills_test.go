@@ -26,6 +26,9 @@ func drawKillProgram(seed uint64) (p drawnProgram) {
 		p.cfg.Splits = [][]byte{[]byte("y")}
 		p.tasks, p.recovery = []action{conflictAtPrimary(), o.task}, sequence()
 		return p
+	case first && o.needsLongTTL:
+		p.tasks, p.recovery = []action{largeWrite(), o.task}, sequence()
+		return p
 	case first:
 		p.tasks, p.recovery = []action{update("two-phase", "", "x y")}, o.task
 		return p
@@ -54,6 +57,15 @@ type lockObserver struct {
 	task, final action
 	// needsOrphan is set if the task can notice only a secondary lock whose primary was never locked.
 	needsOrphan bool
+	// needsLongTTL is set if the task can notice only a lock that outlasts what a pause leaves of its timeout.
+	needsLongTTL bool
+}
+
+// largeWrite returns a commit whose size raises the TTL of its lock on x to six seconds.
+func largeWrite() action {
+	return action{"write 1 MiB to x", func(ctx context.Context, c caller) string {
+		return errorClass(writeKey(ctx, c.db, "x", strings.Repeat("A", 1<<20)))
+	}}
 }
 
 // conflictAtPrimary returns a commit that locks y in one region, while its primary x conflicts in another.
@@ -102,6 +114,8 @@ func lockObservers() []lockObserver {
 			}
 			return seen
 		}}},
+		{task: update("plain", "", "x"), needsLongTTL: true, final: action{"shorten x",
+			func(ctx context.Context, c caller) string { return errorClass(writeKey(ctx, c.db, "x", "0")) }}},
 	}
 }
 
