@@ -1,6 +1,10 @@
 package dumpfile
 
-import "bytes"
+import (
+	"bytes"
+
+	"github.com/tikvx/tikvx/app/internal/pairsort"
+)
 
 // A block is a sequence of whole lines that one worker parses. A line that does not end within maxBlock bytes is left
 // to the serial parser.
@@ -42,7 +46,7 @@ func parseBlock(block *piece[blockRows], maxPair int) bool {
 			rows.ascend = false
 		}
 		rows.last = append(rows.last[:0], p.Key...)
-		records = appendRecord(records, &p)
+		records = pairsort.AppendRecord(records, &p)
 		text = rest[1:]
 	}
 	block.decoded = records

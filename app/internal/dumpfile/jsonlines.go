@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 
+	"github.com/tikvx/tikvx/app/internal/pairsort"
 	"github.com/tikvx/tikvx/internal/textfile"
 )
 
@@ -118,7 +119,7 @@ func (s *jsonSource) Next() (p Pair, _ error) {
 	}
 	s.line++
 	p.Line = s.line
-	s.records = cutRecord(&p, s.records)
+	s.records = pairsort.CutRecord(&p, s.records)
 	return p, nil
 }
 

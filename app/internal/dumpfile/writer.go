@@ -6,6 +6,8 @@ import (
 	"io"
 	"slices"
 	"sync"
+
+	"github.com/tikvx/tikvx/app/internal/pairsort"
 )
 
 // MemberSize is the size of the text in each gzip member but the last, if all text has come from [Writer.Write].
@@ -65,7 +67,7 @@ func (w *Writer) WriteRow(p *Pair) error {
 		w.submit()
 		w.open.records = slices.Grow(w.open.records, MemberSize)
 	}
-	w.open.records = appendRecord(w.open.records, p)
+	w.open.records = pairsort.AppendRecord(w.open.records, p)
 	return w.err
 }
 
@@ -120,7 +122,7 @@ func (p *outputPiece) printRecords() {
 	p.text = slices.Grow(p.text, len(p.records)*5/4) // enough for the usual rows
 	var pair Pair
 	for rest := p.records; len(rest) > 0; {
-		rest = cutRecord(&pair, rest)
+		rest = pairsort.CutRecord(&pair, rest)
 		p.text = AppendRow(p.text, &pair)
 	}
 	p.records = p.records[:0]
