@@ -134,19 +134,18 @@ func (l *loader) splitAndScatter(ctx context.Context, keys [][]byte) error {
 		l.report.Splits += len(regions)
 		return err
 	}
-	splitErr := splitAt(filled) // first, so that no scattered region includes the filled one after it
-	return cmp.Or(splitErr, splitAt(empty, app.ScatterWithoutWaiting(), app.ScatterGroup(scatterGroup)), scanErr)
+	// The filled regions go first. Until they are split off, the empty regions before them include their data.
+	if err := splitAt(filled); err != nil {
+		return cmp.Or(err, splitAt(empty))
+	}
+	return cmp.Or(splitAt(empty, app.ScatterWithoutWaiting(), app.ScatterGroup(scatterGroup)), scanErr)
 }
 
 // findNearlyEmpty reports for each key of a wave whether its region will be nearly empty. A region that it has not read
-// counts as filled: that is so after an error, and for the last region before another wave, whose end is unknown.
+// counts as filled: that is so after an error, and for the last region, which can extend beyond the load's range.
 func (l *loader) findNearlyEmpty(ctx context.Context, keys [][]byte) ([]bool, error) {
 	if !l.rangeHadKeys {
-		return slices.Repeat([]bool{true}, len(keys)), nil
-	}
-	bounds := keys
-	if len(l.waves.keys) == 0 {
-		bounds = append(slices.Clip(keys), l.report.Range.End)
+		return append(slices.Repeat([]bool{true}, len(keys)-1), false), nil
 	}
 	maxKeys := int(min(l.waves.stride/l.meanPairSize()/nearlyEmptyShare, nearlyEmptyKeys))
 	isEmpty := make([]bool, len(keys))
@@ -154,10 +153,10 @@ func (l *loader) findNearlyEmpty(ctx context.Context, keys [][]byte) ([]bool, er
 	defer fail(nil)
 	scan := l.newScan()
 	var tasks sync.WaitGroup
-	for first := range min(l.writers(), len(bounds)-1) {
+	for first := range min(l.writers(), len(keys)-1) {
 		rangeread.AccessOf(l.db).Driver().Go(&tasks, func() {
-			for i := first; i < len(bounds)-1; i += l.writers() {
-				n, err := countKeys(ctx, scan, app.KeyRange{Start: bounds[i], End: bounds[i+1]}, maxKeys+1)
+			for i := first; i < len(keys)-1; i += l.writers() {
+				n, err := countKeys(ctx, scan, app.KeyRange{Start: keys[i], End: keys[i+1]}, maxKeys+1)
 				if err != nil {
 					fail(err)
 					return

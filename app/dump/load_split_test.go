@@ -116,7 +116,7 @@ func TestOnlyNearlyEmptyRegionsAreScattered(t *testing.T) {
 			w.NoErr(err)
 			require.Empty(w, report.Warnings, name)
 			require.Equal(w, 4, report.Splits, name)
-			require.Equal(w, []int{2, 3, 4}, slices.Sorted(maps.Keys(scattered)), name)
+			require.Equal(w, []int{2, 3}, slices.Sorted(maps.Keys(scattered)), name)
 			require.Equal(w, pairs, contents(w, db, opts.Raw), name)
 		})
 	}
@@ -135,6 +135,57 @@ func TestWaveDoesNotScatterTheDataAfterIt(t *testing.T) {
 		_, err := Load(w.Context(), db, file(rowsOf(sized(0, 300))), LoadOptions{RegionSize: 4 * pairSize, Parallel: 1})
 		w.NoErr(err)
 		require.Equal(w, 60, scattered)
+	})
+}
+
+// The keys of a service follow the range in the same region, which PD refuses to scatter because it is hot.
+func TestRegionAfterTheRangeIsNotScattered(t *testing.T) {
+	pairs, service := sized(0, 300), data{"service": "1"}
+	for name, opts := range loadModes {
+		for _, loaded := range []int{0, 1} {
+			simulate(t, sim.Config{RawKeys: opts.Raw}, 1, func(w *simtest.World, db *app.Client) {
+				store(w, db, opts.Raw, service)
+				if loaded > 0 {
+					store(w, db, opts.Raw, sized(0, loaded))
+				}
+				scattered := 0
+				w.Do(func(world *sim.World) {
+					world.InterceptPD(func(x *sim.PDExchange) {
+						if x.Admin == nil || x.Admin.Kind != ports.AdminScatter {
+							return
+						}
+						for _, id := range x.Admin.Regions {
+							scattered++
+							if region, _ := world.Region(id); region.Range.Contains([]byte("service")) {
+								x.OnReply(func(reply *sim.PDReply) { reply.Admin.Failed = append(reply.Admin.Failed, id) })
+							}
+						}
+					})
+				})
+				opts.RegionSize, opts.Parallel = 4*pairSize, 1
+				opts.All, opts.Range = false, app.KeyRange{Start: []byte("k"), End: []byte("l")}
+				report, err := Load(w.Context(), db, file(rowsOf(pairs)), opts)
+				w.NoErr(err)
+				require.Empty(w, report.Warnings, name)
+				require.Equal(w, report.Splits-2, scattered, "%s: all regions but the last of two waves", name)
+			})
+		}
+	}
+}
+
+// Without the split at a wave's last key, the region before that key holds the keys after the range.
+func TestWaveWithAFailedSplitScattersNothing(t *testing.T) {
+	simulate(t, sim.Config{}, 1, func(w *simtest.World, db *app.Client) {
+		w.Intercept(ports.VerbSplitRegion, func(x *sim.Exchange) {
+			if keys := x.Request.(*ports.SplitRegionRequest).Keys; string(keys[0]) == "k0080" {
+				x.AnswerMalformed()
+			}
+		})
+		onScatter(w, func(first int) { w.Errorf("the region from key %d is scattered", first) })
+		report, err := Load(w.Context(), db, file(rowsOf(sized(0, 100))), LoadOptions{RegionSize: 20 * pairSize})
+		w.NoErr(err)
+		require.Len(w, report.Warnings, 1)
+		require.Equal(w, 3, report.Splits)
 	})
 }
 
@@ -187,7 +238,7 @@ func TestSplitsPrecedeTheWritesByLittle(t *testing.T) {
 				}
 				_, err := Load(w.Context(), db, file(rowsOf(pairs)), opts)
 				w.NoErr(err)
-				require.Equal(w, len(pairs)-regionKeys, last, name)
+				require.Equal(w, len(pairs)-2*regionKeys, last, name)
 				require.Equal(w, pairs, contents(w, db, opts.Raw), name)
 			})
 		}
