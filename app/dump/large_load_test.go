@@ -115,7 +115,7 @@ func (s loadSetup) run(t *testing.T) float64 {
 	return share
 }
 
-// Regions of 64 MiB are those of a load above 32 GiB. At full size, the test needs 9 GiB of free space in TMPDIR.
+// Regions of 64 MiB are those of a load above 32 GiB. At full size, the test needs 10.25 GiB free in TMPDIR.
 func TestLargeLoadUsesTheCluster(t *testing.T) {
 	goals := map[loadSetup]float64{
 		{stores: 2, parallel: 16, mebibytes: 128, regionMiB: 16, roundTrip: time.Millisecond}: 0.7,

@@ -79,9 +79,12 @@ const (
 //
 // Load splits the range into regions of RegionSize, and scatters those that are nearly empty. A failed split or scatter
 // is a warning. Since PD merges empty regions after an hour, Load splits in waves, at most 6 GiB ahead of its writes.
+// It never scatters the last region of a wave, which can hold the keys after the range.
 //
 // If regions are larger than 4 MiB, as in a load above 4 GiB, up to 8 MiB for each of the Parallel batches wait in
-// private files in TempDir. That keeps the batches in different regions. Without room there, the load is only slower.
+// private files in TempDir. That keeps the batches in different regions. The files take only a share of the free space,
+// so TempDir needs 256 MiB, and 40 MiB for each batch. With much less, the load can be several times slower, and Logger
+// gets a warning.
 func Load(ctx context.Context, db *app.Client, r io.Reader, opts LoadOptions) (LoadReport, error) {
 	runSize := cmp.Or(opts.runSize, dumpfile.DefaultRunSize)
 	l := loader{

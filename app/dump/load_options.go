@@ -57,7 +57,7 @@ type LoadOptions struct {
 	RegionSize int64
 	// TempDir is the directory for temporary files. The default is [os.TempDir].
 	TempDir string
-	// Logger gets a warning if a lack of space in TempDir slows reading. The default is the client's logger.
+	// Logger gets a warning if a lack of space in TempDir slows the load. The default is the client's logger.
 	Logger *slog.Logger
 	// OnProgress, if not nil, is called on the caller's goroutine when a phase begins, and as the input is read and
 	// written.
@@ -71,6 +71,8 @@ type LoadOptions struct {
 
 	// runSize and chunkSize replace [dumpfile.DefaultRunSize] and defaultChunkSize in tests.
 	runSize, chunkSize int
+	// freeSpace, if not nil, replaces the free space of TempDir for the writers in tests.
+	freeSpace func(dir string) (free int64, isKnown bool)
 	// workers inflate and parse a file. They are nil for a pipe, whose rows must not wait for later ones.
 	workers *dumpfile.Workers
 }

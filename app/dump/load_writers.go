@@ -3,11 +3,13 @@ package dump
 import (
 	"cmp"
 	"context"
+	"os"
 	"sync"
 	"sync/atomic"
 
 	"github.com/tikvx/tikvx/app/internal/dumpfile"
 	"github.com/tikvx/tikvx/app/internal/rangeread"
+	"github.com/tikvx/tikvx/internal/diskspace"
 )
 
 const (
@@ -36,8 +38,10 @@ type writerPool struct {
 	// finished is the memory of the batches that are written. advanced is signalled whenever it has grown by a chunk.
 	finished atomic.Int64
 	advanced chan struct{}
-	// spoolFailed is set once a temporary file could not be written.
-	spoolFailed atomic.Bool
+	// spoolErr is set once a temporary file could not be written.
+	spoolErr atomic.Pointer[error]
+	// hasWarned belongs to the caller's goroutine.
+	hasWarned bool
 }
 
 // writeConcurrently is [loader.write] for a load that is not atomic.
@@ -84,8 +88,9 @@ func (p *writerPool) distribute(src dumpfile.Source, size int64) {
 		case part <- chunk:
 		case <-p.stopped.Done():
 		}
+		p.awaitTurn()
 		room -= rangeread.SpilledSize(chunk)
-		if room < p.chunkSize() || p.spoolFailed.Load() {
+		if room < p.chunkSize() || p.spoolErr.Load() != nil {
 			endPart()
 		}
 		return rangeread.ContextError(p.stopped, "load")
@@ -108,7 +113,37 @@ func (p *writerPool) partSize(size int64) int {
 	if part <= int64(p.chunkSize()) {
 		return 0
 	}
-	return int(min(part, rangeread.SpoolRoom(p.opts.TempDir)/int64(p.writers())))
+	room := p.spoolRoom() / int64(p.writers())
+	if err := p.spoolErr.Load(); err != nil {
+		p.warnOnce(*err)
+	} else if room < part/2 { // slightly smaller parts hardly slow the load
+		p.warnOnce(rangeread.ErrLowSpace)
+	}
+	return int(min(part, room))
+}
+
+func (p *writerPool) tempDir() string { return cmp.Or(p.opts.TempDir, os.TempDir()) }
+
+// spoolRoom returns how many bytes the parts of all writers may have. It is a quarter of the space that the current
+// parts leave free beyond 256 MiB, so full parts need five times their size beyond that.
+func (p *writerPool) spoolRoom() int64 {
+	if p.opts.freeSpace != nil {
+		return rangeread.SpoolRoom(p.opts.freeSpace(p.tempDir()))
+	}
+	return rangeread.SpoolRoom(diskspace.Free(p.tempDir()))
+}
+
+// warnOnce logs that the temporary directory cannot keep the writers apart. A single writer does not need it.
+func (p *writerPool) warnOnce(shortage error) {
+	if p.hasWarned || p.writers() == 1 {
+		return
+	}
+	p.hasWarned = true
+	access := rangeread.AccessOf(p.db)
+	if log := access.SafeLogger(cmp.Or(p.opts.Logger, access.Logger())); log != nil {
+		log.WarnContext(p.ctx, "writing may be much slower because the temporary directory cannot hold the waiting pairs",
+			"dir", p.tempDir(), "error", shortage)
+	}
 }
 
 // assign waits for an idle writer, and passes part to it. Meanwhile it reports the progress of the writers.
@@ -123,15 +158,20 @@ func (p *writerPool) assign(part chan []dumpfile.Pair) {
 		case p.parts <- part:
 			return
 		case <-p.advanced:
-			rangeread.AccessOf(p.db).Driver().AwaitTurn() // in a simulation, the writer must not go on meanwhile
+			p.awaitTurn()
 			p.progress()
 		case <-p.stopped.Done():
 		}
 	}
 }
 
+// awaitTurn follows each hand-over between the pool's goroutines. In a simulation it lets only one of them go on at a
+// time, so that runs repeat.
+func (p *writerPool) awaitTurn() { rangeread.AccessOf(p.db).Driver().AwaitTurn() }
+
 // work is the loop of one writer.
 func (p *writerPool) work() {
+	p.awaitTurn() // the writers must queue for parts in a fixed order
 	for part := <-p.parts; part != nil; part = <-p.parts {
 		if err := p.writePart(part); err != nil {
 			p.stop(err)
@@ -147,10 +187,12 @@ func (p *writerPool) writePart(part <-chan []dumpfile.Pair) error {
 	defer spool.Close()
 	chunk := <-part
 	for next := range part {
-		if spool.Add(next) == nil {
+		p.awaitTurn()
+		err := spool.Add(next)
+		if err == nil {
 			continue
 		}
-		p.spoolFailed.Store(true)
+		p.spoolErr.Store(&err)
 		p.waiting.Add(-int64(len(next)))
 		if err := p.writeChunk(next); err != nil {
 			return err
@@ -170,6 +212,7 @@ func (p *writerPool) writePart(part <-chan []dumpfile.Pair) error {
 }
 
 func (p *writerPool) writeChunk(chunk []dumpfile.Pair) error {
+	p.awaitTurn()
 	for batch := range p.batches(chunk) {
 		if err := rangeread.ContextError(p.stopped, "load"); err != nil {
 			return err

@@ -3,9 +3,11 @@ package dump
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -120,6 +122,53 @@ func TestPartsGrowWithTheRegions(t *testing.T) {
 		p := writerPool{loader: &loader{opts: LoadOptions{RegionSize: regionSize, Parallel: 2, TempDir: t.TempDir()}}}
 		for size, part := range map[int64]int{0: 0, 4 << 30: 0, 5 << 30: 1 << 20, 33 << 30: 8 << 20, 1 << 40: 8 << 20} {
 			require.Equal(t, part, p.partSize(size), size)
+		}
+	}
+}
+
+// The manual names 256 MiB, and 40 MiB for each writer.
+func TestNamedRoomSufficesForFullParts(t *testing.T) {
+	for _, writers := range []int{2, defaultWriters, maxWriters} {
+		free := int64(256+40*writers) << 20
+		p := writerPool{loader: &loader{opts: LoadOptions{Parallel: writers}}}
+		p.opts.freeSpace = func(string) (int64, bool) { return free, true }
+		for range writers + 1 { // a writer's file remains while the next part is sized
+			require.Equal(t, 8<<20, p.partSize(1<<40), writers)
+			free -= 8 << 20
+		}
+	}
+}
+
+func TestLoadWarnsOnceOfItsTemporaryDirectory(t *testing.T) {
+	const kept, part = 256 << 20, spooledPairs * pairSize / 16
+	dir := t.TempDir()
+	missing := filepath.Join(dir, "missing")
+	for name, c := range map[string]struct {
+		dir            string
+		free           int64
+		pairs, writers int
+		cause          string
+	}{
+		"full":                 {dir, 0, spooledPairs, 4, "too little free space"},
+		"room for files alone": {dir, kept + 4*part, spooledPairs, 4, "too little free space"},
+		"unusable":             {missing, 1 << 40, spooledPairs, 4, "tikvx-pages-"},
+		"small but sufficient": {dir, kept + 3*4*part, spooledPairs, 4, ""},
+		"small load":           {missing, 0, 40, 4, ""},
+		"one writer, full":     {dir, 0, 200, 1, ""},
+		"one writer, unusable": {missing, 1 << 40, 200, 1, ""},
+	} {
+		var log strings.Builder
+		simulate(t, sim.Config{}, 1, func(w *simtest.World, db *app.Client) {
+			opts := spooled(LoadOptions{Logger: slog.New(slog.NewTextHandler(&log, nil))}, c.dir)
+			opts.Parallel, opts.freeSpace = c.writers, func(string) (int64, bool) { return c.free, true }
+			report, err := Load(w.Context(), db, file(rowsOf(sized(0, c.pairs))), opts)
+			w.NoErr(err)
+			require.EqualValues(w, c.pairs, report.Written, name)
+		})
+		if c.cause == "" {
+			require.Empty(t, log.String(), name)
+		} else {
+			require.Regexp(t, "^.*WARN.*writing may be much slower.*"+c.cause+".*\n$", log.String(), name)
 		}
 	}
 }

@@ -27,7 +27,8 @@ const (
 	minFree = keptFree / 2
 )
 
-var errLowSpace = errors.New("the folder for temporary files has too little free space")
+// ErrLowSpace is the cause in a warning that the disk limits the temporary files.
+var ErrLowSpace = errors.New("the folder for temporary files has too little free space")
 
 // readAhead holds the pages that readers have read, and that the consumer has not taken yet.
 //
@@ -102,7 +103,7 @@ func (a *readAhead) push(q *pageQueue, pairs []dumpfile.Pair, size int) bool {
 		case a.spillEnded, a.used+int64(size) > a.limit, !a.waiting && a.idle <= time.Since(a.began)/idleShare:
 			a.changed.Wait()
 		case a.exceedsShare(size):
-			a.shortage = errLowSpace
+			a.shortage = ErrLowSpace
 			a.changed.Wait()
 		case a.spill(q, pairs):
 			return true
@@ -149,7 +150,7 @@ func (a *readAhead) relieveDisk() (shortage error) {
 	}
 	if free, isKnown := a.freeSpace(a.dir); isKnown && free < minFree {
 		a.spillEnded = true
-		a.shortage = errLowSpace
+		a.shortage = ErrLowSpace
 	}
 	if a.spillEnded {
 		for a.writing > 0 {

@@ -88,7 +88,7 @@ func TestWarningDoesNotWaitForABlockedLog(t *testing.T) {
 		j := regionsJob{Regions: Regions{Client: db, Logger: slog.New(slog.NewTextHandler(fullPipe, nil))}}
 		j.ahead = newReadAhead("", 0)
 		began := time.Now()
-		j.warnOnce(t.Context(), errLowSpace)
+		j.warnOnce(t.Context(), ErrLowSpace)
 		require.Less(t, time.Since(began), time.Second)
 	})
 }

@@ -1,13 +1,10 @@
 package rangeread
 
 import (
-	"cmp"
 	"fmt"
 	"math"
-	"os"
 
 	"github.com/tikvx/tikvx/app/internal/dumpfile"
-	"github.com/tikvx/tikvx/internal/diskspace"
 )
 
 // Spool is a queue of pages in a temporary file, which the first Add creates.
@@ -18,10 +15,9 @@ type Spool struct {
 	blocks []spillBlock
 }
 
-// SpoolRoom returns how many bytes all spools in dir may take together. It is the share of the free space that
+// SpoolRoom returns how many bytes all spools on a disk may take together, given its free space. It is the share that
 // [readAhead] takes, and may be negative.
-func SpoolRoom(dir string) int64 {
-	free, isKnown := diskspace.Free(cmp.Or(dir, os.TempDir()))
+func SpoolRoom(free int64, isKnown bool) int64 {
 	if !isKnown {
 		return math.MaxInt64
 	}
