@@ -12,9 +12,6 @@ import (
 	"github.com/tikvx/tikvx/internal/diskspace"
 )
 
-// exportNoteInterval is the time between two lines of progress if standard error is not a terminal.
-const exportNoteInterval = 30 * time.Second
-
 // exportMonitor checks that an export fits into TMPDIR, and shows its progress.
 type exportMonitor struct {
 	t *target
@@ -24,6 +21,8 @@ type exportMonitor struct {
 	// bar is nil until it is first drawn.
 	bar   *progressbar.ProgressBar
 	shown time.Time
+	// log, if not nil, gets the progress if there is no terminal.
+	log *progressLog
 }
 
 func newExportMonitor(t *target, folder fs.FS) *exportMonitor {
@@ -81,18 +80,16 @@ func (m *exportMonitor) checkRoom(free int64) error {
 }
 
 func (m *exportMonitor) show(p backup.ExportProgress) {
-	switch elapsed := time.Since(m.shown); {
-	case m.hasTerminal && elapsed >= redrawInterval:
+	switch {
+	case m.hasTerminal && time.Since(m.shown) >= redrawInterval:
 		if m.bar == nil {
 			m.bar = newBar(m.t.stderr, -1, progressbar.OptionSetSpinnerChangeInterval(0))
 		}
 		m.bar.Describe(m.describe(p))
-	case elapsed >= exportNoteInterval:
-		m.t.note("%s", m.describe(p))
-	default:
-		return
+		m.shown = time.Now()
+	case !m.hasTerminal && m.log != nil:
+		m.log.set(m.describe(p))
 	}
-	m.shown = time.Now()
 }
 
 func (m *exportMonitor) describe(p backup.ExportProgress) string {

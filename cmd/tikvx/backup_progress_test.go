@@ -3,6 +3,7 @@ package main
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -55,16 +56,22 @@ func TestBackupExportMentionsAnIgnoredGap(t *testing.T) {
 
 func TestBackupRestoreShowsItsDownload(t *testing.T) {
 	for _, hasTerminal := range []bool{false, true} {
-		var stderr strings.Builder
-		m := exportMonitor{t: &target{}, isCopy: true, hasTerminal: hasTerminal}
-		m.t.stderr, m.plan = &stderr, backup.ExportPlan{DumpBytes: 1 << 30, SegmentBytes: 1 << 29}
-		m.show(backup.ExportProgress{Downloaded: 3 << 20})
-		require.Contains(t, stderr.String(), "downloading: 3.0 MiB of 1.5 GiB")
-		m.shown = time.Now().Add(time.Hour)
-		m.show(backup.ExportProgress{Keys: 1})
-		require.NotContains(t, stderr.String(), "exporting")
-		m.shown = time.Now().Add(-exportNoteInterval)
-		m.show(backup.ExportProgress{Keys: 2})
-		require.Contains(t, stderr.String(), "exporting: 2 keys")
+		synctest.Test(t, func(t *testing.T) {
+			var stderr lockedBuffer
+			m := exportMonitor{t: &target{}, isCopy: true, hasTerminal: hasTerminal}
+			m.t.stderr, m.plan = &stderr, backup.ExportPlan{DumpBytes: 1 << 30, SegmentBytes: 1 << 29}
+			m.log = m.t.startProgressLog("")
+			defer m.log.stop()
+			m.show(backup.ExportProgress{Downloaded: 3 << 20})
+			time.Sleep(progressLogInterval + time.Second)
+			require.Contains(t, stderr.String(), "downloading: 3.0 MiB of 1.5 GiB")
+			m.show(backup.ExportProgress{Keys: 2})
+			if hasTerminal {
+				m.show(backup.ExportProgress{Keys: 3}) // too soon for another drawing
+			}
+			time.Sleep(progressLogInterval)
+			require.Contains(t, stderr.String(), "exporting: 2 keys")
+			require.NotContains(t, stderr.String(), "exporting: 3 keys")
+		})
 	}
 }

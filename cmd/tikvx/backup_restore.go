@@ -32,6 +32,8 @@ local clock. --timeout applies to each batch, not to the whole command.`
 type backupRestoreFlags struct {
 	backupExportFlags
 	load loadFlags
+	// log has the progress of all steps of the restore.
+	log *progressLog
 }
 
 func backupRestoreCommand(t *target) *cobra.Command {
@@ -66,6 +68,8 @@ func (f *backupRestoreFlags) run(cmd *cobra.Command, t *target, dir string) erro
 	if err := f.keyRange.keys.checkChange(f.options.Range); err != nil {
 		return err
 	}
+	f.log = t.startProgressLog("reading the backup")
+	defer f.log.stop()
 	folder, err := openBackupFolder(cmd, dir)
 	if err != nil {
 		return err
@@ -116,7 +120,7 @@ func (f *backupRestoreFlags) exportTo(
 	defer closeBackup(folder)
 	monitor := newExportMonitor(t, folder)
 	defer monitor.clear()
-	monitor.isOutputTemporary = true
+	monitor.isOutputTemporary, monitor.log = true, f.log
 	return backup.ExportToFile(ctx, folder, file, monitor.attach(f.options))
 }
 
@@ -136,6 +140,7 @@ func (f *backupRestoreFlags) keep(t *target, export *os.File) error {
 	if err != nil || f.path == "" {
 		return err
 	}
+	f.log.set("copying the export to " + f.path)
 	out := &dumpOutput{t: t, path: f.path}
 	_, err = io.Copy(out, export)
 	if err := out.finish(err); err != nil {
@@ -158,7 +163,8 @@ func (f *backupRestoreFlags) replace(
 		}
 		return declined
 	}
-	report, err := t.load(ctx, db, &loadInput{r: export, name: "the export"}, &f.keyRange.keys, f.load.options)
+	in := &loadInput{r: export, name: "the export"}
+	report, err := t.loadWithLog(ctx, db, in, &f.keyRange.keys, f.load.options, f.log)
 	switch {
 	case declined != nil:
 		return declined

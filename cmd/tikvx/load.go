@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"slices"
@@ -271,12 +272,24 @@ func withMaxPair(mib int) tikvx.ClientOption {
 	return tikvx.WithLimits(tikvx.Limits{Entry: mib << 20, Txn: mib << 20, Value: mib << 20})
 }
 
-// load runs a load, with a progress bar if standard error is a terminal. It prints each warning when it arises. With
-// --replace it also prints how to recover the replaced data, as soon as the timestamp of that data is known.
+// load runs a load, with a progress bar if standard error is a terminal, and otherwise with lines of progress. It
+// prints each warning when it arises. With --replace it also prints how to recover the replaced data, as soon as the
+// timestamp of that data is known.
 func (t *target) load(
 	ctx context.Context, db *tikvx.Client, in *loadInput, keys *keyFlags, opts dump.LoadOptions,
 ) (dump.LoadReport, error) {
-	showProgress, clearProgress := func(dump.LoadReport) {}, func() {}
+	log := t.startProgressLog("")
+	defer log.stop()
+	return t.loadWithLog(ctx, db, in, keys, opts, log)
+}
+
+// loadWithLog is load for a command whose log of progress has begun earlier.
+func (t *target) loadWithLog(
+	ctx context.Context, db *tikvx.Client, in *loadInput, keys *keyFlags, opts dump.LoadOptions, log *progressLog,
+) (dump.LoadReport, error) {
+	log.set("reading " + in.name)
+	showProgress := func(r dump.LoadReport) { log.set(describeLoadProgress(&r, opts.Atomic)) }
+	clearProgress := func() {}
 	if isTerminal(t.stderr) {
 		showProgress, clearProgress = showLoadProgress(t.stderr, opts.Atomic)
 	}
@@ -299,6 +312,8 @@ func (t *target) load(
 	if confirm := opts.Confirm; confirm != nil {
 		opts.Confirm = func(r dump.LoadReport) error {
 			clearProgress()
+			resume := log.pause()
+			defer resume()
 			return confirm(r)
 		}
 	}
@@ -321,10 +336,7 @@ func showLoadProgress(w io.Writer, atomic bool) (show func(dump.LoadReport), end
 	return func(r dump.LoadReport) {
 		if r.Read == 0 {
 			end()
-			total := int(r.Keys)
-			if r.Phase == dump.Deleting {
-				total = int(r.Plan.Delete)
-			}
+			total := int(totalKeys(&r))
 			if total == 0 {
 				total = -1 // unknown
 			}
@@ -332,6 +344,26 @@ func showLoadProgress(w io.Writer, atomic bool) (show func(dump.LoadReport), end
 		}
 		_ = bar.Set64(finishedKeys(&r, atomic))
 	}, end
+}
+
+// describeLoadProgress returns a text such as "writing: 5 of 20 keys".
+func describeLoadProgress(r *dump.LoadReport, atomic bool) string {
+	finished, total := finishedKeys(r, atomic), totalKeys(r)
+	switch {
+	case r.Phase == dump.Splitting:
+		return "splitting regions"
+	case total == 0:
+		return fmt.Sprintf("%s: %s", r.Phase, formatKeyCount(finished, r.Raw))
+	}
+	return fmt.Sprintf("%s: %d of %s", r.Phase, finished, formatKeyCount(total, r.Raw))
+}
+
+// totalKeys returns the number of keys in the current phase of a load, or 0 if it is unknown.
+func totalKeys(r *dump.LoadReport) int64 {
+	if r.Phase == dump.Deleting {
+		return r.Plan.Delete
+	}
+	return r.Keys
 }
 
 // finishedKeys returns the number of keys that the current phase of a load has finished. A key that is read but not yet
