@@ -106,7 +106,7 @@ func (r *runner) takeCheckedBase(ctx context.Context) (ports.Timestamp, error) {
 	if err != nil {
 		return 0, err
 	}
-	base, err := r.stageBase(ctx, at)
+	base, err := r.stageBase(ctx, at, r.newDumpMeter(false))
 	release()
 	if err != nil {
 		return 0, err
@@ -127,7 +127,7 @@ func (r *runner) takeCheckedBase(ctx context.Context) (ports.Timestamp, error) {
 // records the mismatch in the base's first line, since a copy of the folder can lack the marker. If the comparison
 // keeps failing, the first line gets uncheckedMember, which asks readers to make the comparison later.
 func (r *runner) compareBase(ctx context.Context, base *stagedBase) error {
-	expected, err := r.checksumAt(ctx, base.at)
+	expected, err := r.checksumAt(ctx, base.at, r.newCheckMeter(false))
 	switch {
 	case errors.Is(err, ErrDamaged) || errors.Is(err, ErrGap):
 		r.log.Warn("the new full snapshot cannot be checked, since an earlier file is damaged or missing", "error", err)
@@ -169,14 +169,15 @@ func (r *runner) verifySource(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	files, source := r.newCheckMeter(true), r.newDumpMeter(true)
 	return r.retry(ctx, func() error {
-		expected, err := r.checksumAt(ctx, r.position)
+		expected, err := r.checksumAt(ctx, r.position, files)
 		if errors.Is(err, ErrDamaged) || errors.Is(err, ErrGap) {
 			return fmt.Errorf("%w: %w", errUnproven, err)
 		} else if err != nil {
 			return err
 		}
-		if report, err := r.dump(ctx, io.Discard, r.position); err != nil {
+		if report, err := r.dump(ctx, io.Discard, r.position, source); err != nil {
 			return err
 		} else if report.Checksum != expected {
 			return errReplaced
@@ -187,8 +188,9 @@ func (r *runner) verifySource(ctx context.Context) error {
 
 // startAnew publishes a base at the present that follows no segment: the first one, or the one after a gap.
 func (r *runner) startAnew(ctx context.Context) error {
+	meter := r.newDumpMeter(true)
 	for backoff := minBackoff; ; {
-		err := r.takeStartingBase(ctx)
+		err := r.takeStartingBase(ctx, meter)
 		if err == nil || ctx.Err() != nil || r.isFinal(err) {
 			return err
 		}
@@ -206,7 +208,7 @@ func (r *runner) present(ctx context.Context) (ports.Timestamp, error) {
 	return now, err
 }
 
-func (r *runner) takeStartingBase(ctx context.Context) error {
+func (r *runner) takeStartingBase(ctx context.Context, meter *stepMeter) error {
 	due, err := r.present(ctx)
 	if err != nil {
 		return err
@@ -226,7 +228,7 @@ func (r *runner) takeStartingBase(ctx context.Context) error {
 	if err := r.claimBarrier(ctx, now); err != nil {
 		return err
 	}
-	base, err := r.stageBase(ctx, now)
+	base, err := r.stageBase(ctx, now, meter)
 	if err != nil {
 		return err
 	}
@@ -274,11 +276,12 @@ func (r *runner) commitBase(ctx context.Context, base stagedBase) error {
 
 // checksumAt returns the checksum of the folder's pairs at a timestamp at which a file ends. It retries errors of the
 // file system for rereadTimeout after the first one, because an error leaves a base unchecked or causes a gap.
-func (r *runner) checksumAt(ctx context.Context, at ports.Timestamp) (sum string, _ error) {
+func (r *runner) checksumAt(ctx context.Context, at ports.Timestamp, meter *stepMeter) (sum string, _ error) {
 	var deadline time.Time
 	for backoff := minBackoff; ; {
 		f, err := r.openOwn()
 		if err == nil {
+			f.dir = &meteredFS{FS: f.dir, meter: meter}
 			sum, err = f.checksumAt(ctx, at, r.opts.TempDir)
 			if err == nil || errors.Is(err, ErrGap) || errors.Is(err, ErrDamaged) && f.readErr == nil {
 				r.recordDamage(slices.DeleteFunc(f.found, func(e *FileError) bool { return e.isReadError })...)

@@ -31,20 +31,23 @@ type stagedBase struct {
 }
 
 // dump writes the source's pairs at a timestamp. The caller holds GC back.
-func (r *runner) dump(ctx context.Context, w io.Writer, at ports.Timestamp) (dump.WriteReport, error) {
+func (r *runner) dump(ctx context.Context, w io.Writer, at ports.Timestamp, m *stepMeter) (dump.WriteReport, error) {
 	return dump.Write(ctx, r.db, w, dump.WriteOptions{
 		Range: r.keys, At: at, NoBarrier: true, Parallel: r.opts.Parallel, TempDir: r.opts.TempDir, Logger: r.log,
+		OnProgress: func(p dump.WriteReport) {
+			m.report(p.Keys+int64(p.Regions), "keys", p.Keys, "bytes", p.Bytes, "regions", p.Regions)
+		},
 	})
 }
 
 // stageBase dumps the source into a partial file. It adds the job ID to the file's first line.
-func (r *runner) stageBase(ctx context.Context, at ports.Timestamp) (stagedBase, error) {
+func (r *runner) stageBase(ctx context.Context, at ports.Timestamp, m *stepMeter) (stagedBase, error) {
 	var report dump.WriteReport
 	var head headWriter
 	size, err := stage(r.disk, baseAt(at).name(), func(file io.Writer) error {
 		return r.compressBase(file, func(rows io.Writer) (err error) {
 			head = headWriter{file: file, rows: rows}
-			report, err = r.dump(ctx, &memberWriter{w: &head, members: `,"job":"` + r.job + `"`}, at)
+			report, err = r.dump(ctx, &memberWriter{w: &head, members: `,"job":"` + r.job + `"`}, at, m)
 			return err
 		})
 	})
