@@ -123,6 +123,33 @@ func TestDestroyRangeIgnoresRegions(t *testing.T) {
 	require.Zero(t, s.w.engine.Len())
 }
 
+// TiKV compares the encoded bounds with the stored keys. With API version 1 raw keys are not encoded, so "b" sorts
+// before the bound "b".
+func TestDeletedRangeTakesTheRawKeysThatItCovers(t *testing.T) {
+	r := ports.KeyRange{Start: []byte("b"), End: []byte("d")}
+	for _, c := range []struct {
+		api  API
+		req  ports.Request
+		left string
+	}{
+		{APIV2, &ports.UnsafeDestroyRangeRequest{Range: r}, "a d e "},
+		{APIV1, &ports.UnsafeDestroyRangeRequest{Range: r}, "a b e "},
+		{APIV1, &ports.DeleteRangeRequest{Range: r}, "a b e "},
+		{APIV1, &ports.DeleteRangeRequest{Range: r, NotifyOnly: true}, "a b c d e "},
+	} {
+		for _, cf := range []string{"default", "lock", "write"} {
+			s := newHarness(t, Config{Chooser: Boring{}, API: c.api})
+			for _, k := range []byte("abcde") {
+				s.w.engine.Raw(1).Put(&ports.RawPutRequest{CF: cf, Key: []byte{k}}, &ports.RawWriteReply{})
+			}
+			require.Equal(t, ports.FaultNone, errorKind(s.call(c.req)))
+			left := ""
+			s.w.engine.WalkRaw(func(_ int, key, _ []byte, _ uint64) { left += string(key) + " " })
+			require.Equal(t, c.left, left, "%v, %T, %s", c.api, c.req, cf)
+		}
+	}
+}
+
 func TestFlashbackBlocksRegionUntilFinished(t *testing.T) {
 	s := newHarness(t, Config{Chooser: Boring{}, Splits: [][]byte{[]byte("m")}})
 	r := s.w.regions.Ordered[0]

@@ -16,6 +16,7 @@ func (at execution) deleteRange(q *ports.DeleteRangeRequest, reply *ports.RangeR
 		reply.Fault = &ports.RegionFault{Kind: ports.FaultOther, Text: "invalid delete range command"}
 	case !q.NotifyOnly:
 		at.Engine.DeleteRange(q.Range, at.x)
+		at.Engine.DeleteCoveredRaw(q.Range, at.x)
 	}
 }
 
@@ -28,6 +29,8 @@ func (at execution) destroyRange(q *ports.UnsafeDestroyRangeRequest, reply *port
 		return
 	}
 	at.Engine.DeleteRange(q.Range, mvcc.Extent{})
+	// The store checks neither the request's API version nor its key mode.
+	at.Engine.DeleteCoveredRaw(q.Range, mvcc.Extent{EncodedRaw: at.Config.API == APIV2})
 }
 
 // prepareFlashback puts a region into the flashback state and discards the leader's in-memory pessimistic locks

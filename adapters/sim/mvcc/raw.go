@@ -255,6 +255,24 @@ func (r Raw) DeleteRange(req *ports.RawDeleteRangeRequest, x Extent, reply *port
 	}
 }
 
+// DeleteCoveredRaw removes the raw keys of the extent that TiKV deletes together with a range of transactional keys. It
+// encodes the range's bounds, and deletes all stored keys between them in each column family (src/storage/mod.rs:
+// delete_range; src/server/gc_worker/gc_worker.rs: unsafe_destroy_range).
+func (e *Engine) DeleteCoveredRaw(r ports.KeyRange, x Extent) {
+	covered := Extent{Start: AppendEncoded(nil, r.Start), End: AppendEncoded(nil, r.End), EncodedRaw: x.EncodedRaw}
+	for i := range e.raw {
+		family := &e.raw[i]
+		at := family.seekFunc(covered.rawReachesStart)
+		for family.at(at) != nil && covered.ContainsRaw(family.at(at).key) {
+			if x.ContainsRaw(family.at(at).key) {
+				at = family.remove(at)
+			} else {
+				at = family.next(at)
+			}
+		}
+	}
+}
+
 // Scan reads at most Limit pairs inside the extent.
 func (r Raw) Scan(req *ports.RawScanRequest, x Extent, reply *ports.RawScanReply) {
 	family, text := r.family(req.CF)
