@@ -23,7 +23,8 @@ func destroyRangeCommand(t *target) *cobra.Command {
 		Long: "Remove a range from the disks of all stores at once. Use it only for keys that are never used again:\n" +
 			"all data in the range is lost irreversibly, including recent writes. You must run the command twice.\n" +
 			"The first run destroys nothing: it fails and prints a timestamp. When GC has passed that timestamp,\n" +
-			"run the command again with the timestamp in --unused-since. The second run asks for confirmation.",
+			"run the command again with the timestamp in --unused-since. The second run asks for confirmation.\n" +
+			"A cluster with keyspaces, even with only DEFAULT, needs --keyspace or --all-keyspaces.",
 		Example: "  tikvx destroy-range --prefix log/2024/\n" +
 			"  tikvx destroy-range --prefix log/2024/ --unused-since 456789012345678901",
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -134,9 +134,6 @@ func (f *flashbackFlags) begin(t *target) (flashbackRun, error) {
 		return nil, usageError("--job: " + err.Error())
 	}
 	return func(ctx context.Context, db *tikvx.Client) (tikvx.RangeReport, error) {
-		if err := f.requireScope(ctx, db, t, r); err != nil {
-			return tikvx.RangeReport{}, err
-		}
 		where, err := f.bounds.scope(ctx, db, t)
 		if err != nil {
 			return tikvx.RangeReport{}, err
@@ -156,23 +153,6 @@ func (f *flashbackFlags) begin(t *target) (flashbackRun, error) {
 		report, err := db.Admin().Flashback(ctx, r, at, storeJob(f.path, &last), watch, f.parallel.option())
 		return report, f.markEnded(last, err)
 	}, nil
-}
-
-// requireScope rejects a flashback of r without --keyspace or --all-keyspaces if the cluster uses keyspaces, even only
-// the default one. The stores would restore TiDB's keys in r, and not those of a keyspace.
-func (f *flashbackFlags) requireScope(ctx context.Context, db *tikvx.Client, t *target, r tikvx.KeyRange) error {
-	if t.keyspace != "" || f.bounds.allKeyspaces {
-		return nil
-	}
-	switch uses, err := t.usesKeyspaces(ctx, db, probeKey(r.Start, false)); {
-	case err != nil:
-		t.note("nothing was changed: the read that checks for keyspaces has failed")
-		return err
-	case uses:
-		return usageError("the cluster has keyspaces: select one, for example with --keyspace DEFAULT; " +
-			"--all-keyspaces acts across them, but its bounds must include the keyspace prefix")
-	}
-	return nil
 }
 
 // describe says what a flashback of r will do, for the confirmation prompt. where is the result of [rangeFlags.scope].

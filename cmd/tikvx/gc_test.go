@@ -24,7 +24,13 @@ import (
 // clusterAfterGC serves a cluster whose safe points are an hour old, with the given GC barriers.
 func clusterAfterGC(t *testing.T, tidb bool, barriers ...tikvx.Barrier) (pd string) {
 	t.Helper()
-	w, err := sim.New(sim.Config{Epoch: time.Now().Add(-3 * time.Second).UnixMilli()})
+	return clusterAfterGCWith(t, sim.APIAny, tidb, barriers...)
+}
+
+// clusterAfterGCWith is clusterAfterGC for stores with an API configuration.
+func clusterAfterGCWith(t *testing.T, api sim.API, tidb bool, barriers ...tikvx.Barrier) (pd string) {
+	t.Helper()
+	w, err := sim.New(sim.Config{API: api, Epoch: time.Now().Add(-3 * time.Second).UnixMilli()})
 	require.NoError(t, err)
 	w.RegisterTiDB(tidb)
 	collector := w.Client("collector")

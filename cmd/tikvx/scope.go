@@ -2,11 +2,9 @@ package main
 
 import (
 	"context"
-	"slices"
 	"strings"
 
 	"github.com/tikvx/tikvx"
-	"github.com/tikvx/tikvx/core/key"
 )
 
 // allTxnKeys names the keys in the prompt of a command that leaves raw keys alone.
@@ -29,41 +27,51 @@ func (r *rangeFlags) scope(ctx context.Context, db *tikvx.Client, t *target) (st
 	return " outside the keyspaces of " + t.describe() + ", where TiDB keeps its data (--keyspace selects a keyspace)", nil
 }
 
+// scopeAcrossKeyspaces is scope for a command without --keyspace whose bounds the stores apply to the stored keys,
+// which begin with their keyspace's prefix.
 func (r *rangeFlags) scopeAcrossKeyspaces(ctx context.Context, db *tikvx.Client, t *target) (string, error) {
-	list, err := keyspacesOf(ctx, db)
-	if err != nil {
-		return "", err
+	if !r.allKeyspaces {
+		return " in " + t.describe(), r.requireNoKeyspaces(ctx, db, t)
 	}
-	listed := slices.ContainsFunc(list, isNotDefault)
-	if listed && !r.allKeyspaces {
-		return "", usageError("the cluster has several keyspaces: select one with --keyspace, " +
-			"or all of them with --all-keyspaces")
-	}
-	uses, err := t.seemsToUseKeyspaces(ctx, db)
-	if err != nil { // the probe only words the prompt
-		uses = listed
-	}
-	if !uses {
+	// The probe only words the prompt, which warns unless the cluster is known to have no keyspaces.
+	lookup, cancel := context.WithTimeout(ctx, optionalLookupTimeout)
+	defer cancel()
+	switch uses, err := r.probeKeyspaces(lookup, db, t); {
+	case err == nil && !uses:
 		return " in " + t.describe(), nil
-	}
-	switch bounds, err := r.parse(); {
-	case !reachesEachKeyspace(bounds, list):
+	case r.hasBounds():
 		return " in " + t.describe() + " (the bounds must include the keyspace prefix, and do not apply within each " +
-			"keyspace; TiDB's keys begin with m or t)", err
-	case string(bounds.Start) < "u":
-		return " in all keyspaces of " + t.describe() + ", and in TiDB's data outside them", err
-	default:
-		return " in all keyspaces of " + t.describe(), err
+			"keyspace: the raw keys of all keyspaces begin with r, their transactional keys with x, and TiDB's keys " +
+			"with m or t)", nil
 	}
+	return " in all keyspaces of " + t.describe() + ", and in TiDB's data outside them", nil
 }
 
-// reachesEachKeyspace reports whether a range of stored keys has transactional keys of the default keyspace, and of
-// each keyspace in list.
-func reachesEachKeyspace(r tikvx.KeyRange, list []tikvx.Keyspace) bool {
-	misses := func(k tikvx.Keyspace) bool {
-		return !r.Overlaps(key.Codec{Keyspace: &key.Keyspace{ID: k.ID}}.Stored(tikvx.KeyRange{}))
+// requireNoKeyspaces fails if the cluster uses keyspaces, even only the default one, or if PD lists further ones.
+func (r *rangeFlags) requireNoKeyspaces(ctx context.Context, db *tikvx.Client, t *target) error {
+	switch uses, err := r.probeKeyspaces(ctx, db, t); {
+	case err != nil:
+		t.note("nothing was changed: the read that checks for keyspaces has failed")
+		return err
+	case uses:
+		return usageError("the cluster has keyspaces: select one, for example with --keyspace DEFAULT; " +
+			"--all-keyspaces acts across them, but its bounds must include the keyspace prefix")
 	}
-	return !misses(tikvx.Keyspace{}) && !slices.ContainsFunc(list, misses)
+	listed, err := listsKeyspaces(ctx, db)
+	if listed {
+		return usageError("the cluster has several keyspaces: select one with --keyspace, " +
+			"or all of them with --all-keyspaces")
+	}
+	return err
+}
+
+// probeKeyspaces is [target.usesKeyspaces] with a read in the range's first region.
+func (r *rangeFlags) probeKeyspaces(ctx context.Context, db *tikvx.Client, t *target) (bool, error) {
+	bounds, err := r.parse()
+	if err != nil {
+		return false, err
+	}
+	return t.usesKeyspaces(ctx, db, probeKey(bounds.Start, false))
 }
 
 // describe names the command's cluster, and its keyspace if it has one.

@@ -64,19 +64,11 @@ func probeKey(start []byte, raw bool) []byte {
 
 // listsKeyspaces reports whether PD lists a keyspace besides the default one.
 func listsKeyspaces(ctx context.Context, db *tikvx.Client) (bool, error) {
-	list, err := keyspacesOf(ctx, db)
-	return slices.ContainsFunc(list, isNotDefault), err
-}
-
-func isNotDefault(k tikvx.Keyspace) bool { return k.Name != defaultKeyspace }
-
-// keyspacesOf returns PD's list of keyspaces, which is empty if PD is too old to have one.
-func keyspacesOf(ctx context.Context, db *tikvx.Client) ([]tikvx.Keyspace, error) {
 	list, err := db.Admin().Keyspaces(ctx)
-	if errors.Is(err, tikvx.ErrUnsupported) {
-		return nil, nil
+	if errors.Is(err, tikvx.ErrUnsupported) { // PD is too old to have a list
+		return false, nil
 	}
-	return list, err
+	return slices.ContainsFunc(list, func(k tikvx.Keyspace) bool { return k.Name != defaultKeyspace }), err
 }
 
 // acceptsKeyspaces reports whether a read in the default keyspace succeeds.

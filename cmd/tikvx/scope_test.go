@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -33,7 +34,7 @@ func TestRangeAcrossKeyspacesNeedsFlag(t *testing.T) {
 		require.Equal(t, 2, status, stderr)
 		require.Regexp(t, "select one.* with --keyspace.*--all-keyspaces", stderr)
 		for where, flags := range map[string][]string{
-			"all keyspaces of the cluster at " + u.pd:       {"--all-keyspaces"},
+			"do not apply within each keyspace":             {"--all-keyspaces"},
 			"the keyspace shop of the cluster at " + u.pd:   {"--keyspace", "shop"},
 			"--keyspace and --all-keyspaces cannot be used": {"--keyspace", "shop", "--all-keyspaces"},
 		} {
@@ -129,7 +130,9 @@ func TestRangeCommandsStopIfProbeFails(t *testing.T) {
 		}
 		u.expect("", "put", "tmp/1", "kept")
 		file := filepath.Join(t.TempDir(), "job.json")
-		for _, args := range [][]string{{"delete-range"}, {"flashback", "--at", "0s", "--job", file}} {
+		for _, args := range [][]string{
+			{"delete-range"}, {"flashback", "--at", "0s", "--job", file}, {"destroy-range", "--unused-since", "0s"},
+		} {
 			status, _, stderr := call(t, append(args, "--prefix", "tmp/", "--yes", "--pd", u.pd)...)
 			require.NotEqual(t, statusOK, status, stderr)
 			require.Contains(t, stderr, "the read that checks for keyspaces has failed")
@@ -196,6 +199,80 @@ func TestFlashbackNeedsAScopeWithOnlyTheDefaultKeyspace(t *testing.T) {
 	}
 }
 
+// With API version 2, the stored raw keys of the default keyspace begin with r, and its transactional keys with x.
+func TestDestroyRangeNeedsAScopeWithOnlyTheDefaultKeyspace(t *testing.T) {
+	t.Parallel()
+	const all = "account/1 log/1 user/9 zone/1"
+	for _, c := range []struct {
+		api    sim.API
+		flags  string
+		status int
+		// left lists the keys that remain. zone/1 is a raw key, and exists only with version 2.
+		left string
+	}{
+		{sim.APIV2, "--from user/5", statusUsage, all},
+		{sim.APIV2, "--from log/ --to user/", statusUsage, all},
+		{sim.APIV2, "--prefix log/", statusUsage, all},
+		{sim.APIV2, "--all", statusUsage, all},
+		{sim.APIV2, "--from user/5 --keyspace DEFAULT", statusOK, "account/1 log/1 zone/1"},
+		{sim.APIV2, "--from log/ --to user/ --keyspace DEFAULT", statusOK, "account/1 user/9 zone/1"},
+		{sim.APIV2, "--all --keyspace DEFAULT", statusOK, "zone/1"},
+		{sim.APIV2, "--from user/5 --all-keyspaces", statusOK, "zone/1"},
+		{sim.APIV2, "--from log/ --to user/ --all-keyspaces", statusOK, "account/1 log/1 user/9"},
+		{sim.APIV2, "--all --all-keyspaces", statusOK, ""},
+		{sim.APIV1, "--from user/5", statusOK, "account/1 log/1"},
+		{sim.APIV1, "--prefix log/ --all-keyspaces", statusOK, "account/1 user/9"},
+		{sim.APIV1, "--all", statusOK, ""},
+		{sim.APIAny, "--prefix log/", statusOK, "account/1 user/9"},
+	} {
+		u := cli{t: t, pd: clusterAfterGCWith(t, c.api, false)}
+		scans := [][]string{{"scan", "--pd", u.pd}}
+		if c.api == sim.APIV2 {
+			u.extraArgs = []string{"--keyspace", defaultKeyspace}
+			u.expect("", "put", "zone/1", "v", "--raw")
+			scans = append(scans, []string{"scan", "--pd", u.pd, "--raw"})
+		}
+		u.expectWithInput("put account/1 v\nput log/1 v\nput user/9 v\ncommit\n", "", "shell")
+		status, _, stderr := call(t, strings.Fields("destroy-range --yes --unused-since 2h --pd "+u.pd+" "+c.flags)...)
+		require.Equal(t, c.status, status, "%v: %s", c, stderr)
+		require.Equal(t, c.status == statusUsage, strings.Contains(stderr, "--keyspace DEFAULT"), stderr)
+		var left []string
+		for _, scan := range scans {
+			status, out, stderr := call(t, append(scan, u.extraArgs...)...)
+			require.Equal(t, statusOK, status, stderr)
+			left = append(left, strings.Fields(strings.ReplaceAll(out, "\tv", ""))...)
+		}
+		require.Equal(t, c.left, strings.Join(left, " "), c)
+	}
+}
+
+// The prompts also warn if the read that checks for keyspaces fails.
+func TestPromptsPromiseNoBoundsWithinKeyspaces(t *testing.T) {
+	t.Parallel()
+	for _, probeFails := range []bool{false, true} {
+		world, err := sim.New(sim.Config{API: sim.APIV2})
+		require.NoError(t, err)
+		if probeFails {
+			world.Intercept(ports.VerbRawGet, (*sim.Exchange).AnswerMalformed)
+		}
+		c, err := serve.Start(world, serve.Config{})
+		require.NoError(t, err)
+		t.Cleanup(c.Close)
+		file := filepath.Join(t.TempDir(), "job.json")
+		for _, args := range [][]string{
+			{"destroy-range", "--unused-since", "0s"}, {"flashback", "--at", "0s", "--job", file},
+		} {
+			for _, bounds := range []string{"--from user/5", "--from log/ --to user/", "--to z", "--prefix x"} {
+				flags := strings.Fields(bounds + " --all-keyspaces --pd " + c.PD())
+				status, _, stderr := callWith(t, "no\n", slices.Concat(args, flags)...)
+				require.Equal(t, statusUsage, status, stderr)
+				require.Contains(t, stderr, "do not apply within each keyspace")
+				require.NotContains(t, stderr, "in all keyspaces")
+			}
+		}
+	}
+}
+
 // A job without a keyspace does not need --all-keyspaces again.
 func TestStartedFlashbackNeedsNoScope(t *testing.T) {
 	t.Parallel()
@@ -225,8 +302,8 @@ func TestPromptsNameWhatTheCommandReaches(t *testing.T) {
 		flashback + "--all --all-keyspaces": "lock all transactional keys from",
 		destroy + "--all --all-keyspaces":   "destroy all keys from", // it also removes raw keys
 
-		flashback + "--all-keyspaces --from a --to x1":                 "and in TiDB's data outside them",
-		destroy + "--all-keyspaces --from v --to x1":                   "in all keyspaces of",
+		flashback + "--all-keyspaces --from a --to x1":                 "do not apply within each keyspace",
+		destroy + "--all-keyspaces --from v --to x1":                   "do not apply within each keyspace",
 		destroy + "--all-keyspaces --prefix xyz":                       "do not apply within each keyspace",
 		destroy + "--all-keyspaces --key-format hex --prefix 78000000": "do not apply within each keyspace",
 		destroy + "--all-keyspaces --key-format hex --prefix 78000001": "do not apply within each keyspace",
@@ -240,7 +317,7 @@ func TestPromptsNameWhatTheCommandReaches(t *testing.T) {
 func TestPromptNamesTiDBWithOnlyTheDefaultKeyspace(t *testing.T) {
 	t.Parallel()
 	for api, want := range map[sim.API]bool{sim.APIV1: false, sim.APIV2: true} {
-		line := "destroy-range --unused-since 0s --prefix tmp/ --pd " + cluster(t, sim.Config{API: api})
+		line := "destroy-range --unused-since 0s --all-keyspaces --prefix tmp/ --pd " + cluster(t, sim.Config{API: api})
 		_, _, stderr := callWith(t, "no\n", strings.Fields(line)...)
 		require.Contains(t, stderr, "destroy all keys")
 		require.Equal(t, want, strings.Contains(stderr, "TiDB"), stderr)
