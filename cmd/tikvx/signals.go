@@ -35,6 +35,9 @@ func interruptSignals() []os.Signal {
 
 // interruptible returns a context that is cancelled by the first of the [interruptSignals]. After [repeatWindow], a
 // second signal has its default effect, and terminates the process at once.
+//
+// The command calls the returned function once, before it chooses its exit status. Afterwards no first signal can be
+// lost: it has either cancelled the context, or has its default effect.
 func interruptible(parent context.Context) (context.Context, func()) {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, interruptSignals()...)
@@ -42,9 +45,10 @@ func interruptible(parent context.Context) (context.Context, func()) {
 }
 
 // cancelOnSignal returns a context that the first signal cancels. It calls stopHandling when that signal's window for
-// repetitions has passed.
+// repetitions has passed, or when the returned function is called before any signal.
 func cancelOnSignal(parent context.Context, signals <-chan os.Signal, stopHandling func()) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(parent)
+	stopping := make(chan struct{})
 	go func() {
 		select {
 		case s := <-signals:
@@ -54,10 +58,20 @@ func cancelOnSignal(parent context.Context, signals <-chan os.Signal, stopHandli
 			}
 			time.AfterFunc(window, stopHandling)
 			cancel(interruption{s})
-		case <-ctx.Done():
+		case <-stopping:
+			stopHandling() // it delivers a signal that the runtime has already caught
+			select {
+			case s := <-signals:
+				cancel(interruption{s})
+			default:
+				cancel(nil)
+			}
 		}
 	}()
-	return ctx, func() { cancel(nil) }
+	return ctx, func() {
+		close(stopping)
+		<-ctx.Done()
+	}
 }
 
 // canDieOfInterrupt reports whether an unhandled SIGINT terminates the process. The kernel drops that signal for PID 1,

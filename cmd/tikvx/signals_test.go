@@ -5,9 +5,11 @@ package main
 import (
 	"bufio"
 	"context"
+	"io"
 	"os"
 	"os/exec"
 	"os/signal"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -61,6 +63,51 @@ func TestCtrlCStopsAScriptAfterTheCleanup(t *testing.T) {
 	u := cli{t: t, pd: c.PD()}
 	u.expect("value", "get", "u/0001")
 	u.expect("", "barriers", "--json")
+}
+
+// The value is larger than a pipe's buffer, so the signal arrives during the command's last write.
+func TestCtrlCDuringTheLastWriteStopsAScript(t *testing.T) {
+	t.Parallel()
+	deliverInterrupts()
+	u := cli{t: t, pd: cluster(t, sim.Config{})}
+	value := strings.Repeat("v", 200<<10)
+	u.expect("", "put", "old/1", value)
+	for _, first := range []string{"get old/1", "scan --prefix old/"} {
+		cmd := bashScript(t, `"$0" "$@" `+first+`; "$0" "$@" delete-range --prefix old/ --yes`, "--pd", u.pd)
+		out, err := cmd.StdoutPipe()
+		require.NoError(t, err)
+		require.NoError(t, cmd.Start())
+		_, err = io.ReadFull(out, make([]byte, 4096))
+		require.NoError(t, err)
+		require.NoError(t, syscall.Kill(-cmd.Process.Pid, syscall.SIGINT))
+		_, err = io.Copy(io.Discard, out)
+		require.NoError(t, err)
+		require.EqualError(t, cmd.Wait(), "signal: interrupt", first)
+		u.expect(value, "get", "old/1")
+	}
+}
+
+func TestStatusAfterASignalThatFollowsTheWork(t *testing.T) {
+	t.Parallel()
+	u := cli{t: t, pd: clusterAfterGC(t, false)}
+	u.expect("", "put", "k", "v")
+	for _, line := range []string{"get k", "put k v", "dump", "shell", "gc --keep 10m --dry-run", "gc status", "help"} {
+		for s, want := range map[os.Signal]int{os.Interrupt: 130, syscall.SIGHUP: 129, syscall.SIGTERM: statusOK} {
+			ctx, cancel := context.WithCancelCause(t.Context())
+			status := run(ctx, strings.Fields(line+" --pd "+u.pd), streams{
+				in: strings.NewReader("get k\n"), out: io.Discard, stderr: io.Discard,
+				stopSignals: func() { cancel(interruption{s}) },
+			})
+			require.Equal(t, want, status, "%s, %s", line, s)
+		}
+	}
+}
+
+func TestSignalThatIsCaughtAtTheEndIsNotLost(t *testing.T) {
+	signals := make(chan os.Signal, 1)
+	ctx, stop := cancelOnSignal(t.Context(), signals, func() { signals <- os.Interrupt })
+	stop()
+	require.Equal(t, interruption{os.Interrupt}, context.Cause(ctx))
 }
 
 // A script starts its background commands with SIGINT ignored.

@@ -17,6 +17,8 @@ type streams struct {
 	out, stderr io.Writer
 	// interrupted is closed when a signal asks the command to end.
 	interrupted <-chan struct{}
+	// stopSignals is the function that [interruptible] has returned, or nil.
+	stopSignals func()
 }
 
 // note prints a one-line message to standard error, with control characters escaped.
