@@ -134,10 +134,12 @@ func (e *LoadError) Error() string {
 	return text
 }
 
-// isDamage reports whether err shows that the bytes of the input were changed. A dump that is cut off is not damaged.
+// isDamage reports whether err shows that the bytes of the input were changed. A dump that is cut off, or that other
+// bytes follow, is not damaged.
 func isDamage(err error) bool {
 	return errors.Is(err, errChanged) ||
-		errors.Is(err, ErrFormat) && !errors.Is(err, ErrIncomplete) && !errors.Is(err, app.ErrTooLarge)
+		errors.Is(err, ErrFormat) && !errors.Is(err, ErrIncomplete) && !errors.Is(err, app.ErrTooLarge) &&
+			!errors.Is(err, dumpfile.ErrTrailingBytes)
 }
 
 // Unwrap returns Err. After a partial load an [*app.Error] with the outcome Unknown precedes it, so that errors.As does

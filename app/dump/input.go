@@ -125,11 +125,9 @@ func firstLine(lines *textfile.Scanner) []byte {
 func decompress(r io.Reader, workers *dumpfile.Workers) (io.Reader, error) {
 	buffered := bufio.NewReaderSize(r, dumpfile.BlockSize)
 	switch magic, err := buffered.Peek(2); {
-	case string(magic) == "\x1f\x8b" && workers != nil:
+	case string(magic) == "\x1f\x8b":
 		text := new(dumpfile.Unzip)
 		return text, text.Reset(buffered, workers)
-	case string(magic) == "\x1f\x8b":
-		return gzip.NewReader(buffered)
 	case errors.Is(err, io.EOF):
 		return bytes.NewReader(magic), nil
 	case err != nil:

@@ -210,6 +210,31 @@ func TestReadErrorWithinTheFirstBytesIsNotLost(t *testing.T) {
 	require.ErrorIs(t, err, iotest.ErrTimeout)
 }
 
+func TestBytesAfterACompressedDumpAreNamed(t *testing.T) {
+	whole := dumpText(data{"a": "1", "b": "2"}, false)
+	lines := strings.SplitAfterN(whole, "\n", 2)
+	packed, members := gzipped(whole), gzipped(lines[0])+gzipped(lines[1])
+	for _, opts := range []LoadOptions{{}, {Edited: true}, {workers: new(dumpfile.Workers)}} {
+		for _, rest := range []string{"\n", "\x1f\x8b", "a line of a script's log\n", string(make([]byte, 512))} {
+			for _, file := range []string{packed, members} {
+				_, err := readAll(pipe(file+rest), opts)
+				require.ErrorIs(t, err, ErrFormat)
+				require.ErrorContains(t, err, "other bytes follow its compressed data")
+				require.NotErrorIs(t, err, ErrIncomplete)
+				require.False(t, isDamage(err))
+			}
+		}
+		for file, want := range map[string]string{
+			packed[:len(packed)-1]:                            "the dump is incomplete",
+			members[:len(gzipped(lines[0]))+5]:                "the dump is incomplete",
+			gzipped(lines[0]) + "garbage" + gzipped(lines[1]): "the compressed data is damaged",
+		} {
+			_, err := readAll(pipe(file), opts)
+			require.ErrorContains(t, err, want)
+		}
+	}
+}
+
 func TestDefectIsReportedWithLineAndCause(t *testing.T) {
 	const row = `{"key":"secret","value":"secret"}` + "\n"
 	whole := dumpText(data{"a": "secret", "b": "2"}, false)

@@ -13,6 +13,10 @@ var (
 	ErrChecksum   = errscope.New("the dump is damaged or was edited")
 )
 
+// ErrTrailingBytes means that the last line of a compressed dump was read and verified, but the file continues.
+var ErrTrailingBytes = errscope.New("the dump is complete, but other bytes follow its compressed data; " +
+	"remove them, or decompress it with gzip -dc")
+
 // LineError is a defect of the input in a line, or in the whole input if Line is 0.
 type LineError struct {
 	Line int

@@ -211,6 +211,9 @@ func (s *jsonSource) checkEnd() error {
 	if err == nil {
 		return lineError(s.line, "text follows the last line of the dump; load each dump by itself")
 	}
+	if errors.As(err, new(noMemberError)) {
+		return &LineError{Err: ErrTrailingBytes}
+	}
 	s.ended = errors.Is(err, io.EOF)
 	return err
 }

@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"compress/gzip"
 	"encoding/binary"
+	"errors"
 	"io"
 )
 
@@ -17,14 +18,16 @@ const (
 	minMember = 4 << 10
 )
 
-// Unzip reads what a [gzip.Reader] reads, but inflates the members of a large file concurrently. It reads far ahead,
-// which would delay the text of a pipe.
+// Unzip reads what a [gzip.Reader] reads, but inflates the members of a large file concurrently. For that it reads
+// far ahead, which would delay the text of a pipe.
 //
 // A member does not state its length, so Unzip guesses that it ends at the next memberStart. It uses a guess only if
 // the previous member has ended where the guess begins, and the guess is exactly one intact member. It does not guess
 // beyond a member that is too large or too small until it has read that member.
 type Unzip struct {
 	members readAhead[gzip.Reader]
+	// readsAhead is false if there are no workers. members is then unused.
+	readsAhead bool
 	// If isSerial is set, serial reads the current member from zipped. Otherwise text is the rest of that member.
 	isSerial bool
 	serial   gzip.Reader
@@ -33,18 +36,28 @@ type Unzip struct {
 	err      error
 }
 
-// Reset begins to read a file, and fails as [gzip.Reader.Reset] does.
+// noMemberError is the error of package gzip for bytes that follow an intact member, and do not begin another one.
+type noMemberError struct{ error }
+
+// Unwrap returns the error of package gzip.
+func (e noMemberError) Unwrap() error { return e.error }
+
+// Reset begins to read a file, and fails as [gzip.Reader.Reset] does. If workers is nil, u does not read ahead.
 func (u *Unzip) Reset(file io.Reader, workers *Workers) error {
-	u.members.reset(file, framing[gzip.Reader]{
-		marker: []byte(memberStart), minSize: 1, maxSize: maxMember,
-		decodedSize: statedSize, minDecoded: minMember, decode: inflate,
-	}, workers)
+	u.readsAhead = workers != nil
+	if u.readsAhead {
+		u.members.reset(file, framing[gzip.Reader]{
+			marker: []byte(memberStart), minSize: 1, maxSize: maxMember,
+			decodedSize: statedSize, minDecoded: minMember, decode: inflate,
+		}, workers)
+		file = &u.members
+	}
 	if u.zipped == nil {
 		u.zipped = bufio.NewReader(nil)
 	}
-	u.zipped.Reset(&u.members)
+	u.zipped.Reset(file)
 	u.text = nil
-	u.err = u.nextMember()
+	u.err = u.beginSerial()
 	return u.err
 }
 
@@ -69,11 +82,23 @@ func (u *Unzip) Read(p []byte) (n int, _ error) {
 
 // nextMember begins the next member, or returns io.EOF at the end of the file.
 func (u *Unzip) nextMember() error {
-	u.isSerial = u.zipped.Buffered() > 0 || u.members.peek() == nil
-	if !u.isSerial {
+	if u.readsAhead && u.zipped.Buffered() == 0 && u.members.peek() != nil {
 		u.text = u.members.pop().decoded
 		return nil
 	}
+	if _, err := u.zipped.Peek(1); err != nil {
+		return err
+	}
+	err := u.beginSerial()
+	if errors.Is(err, gzip.ErrHeader) || errors.Is(err, io.ErrUnexpectedEOF) {
+		return noMemberError{err}
+	}
+	return err
+}
+
+// beginSerial reads the header of the member that begins at the next byte.
+func (u *Unzip) beginSerial() error {
+	u.isSerial = true
 	err := u.serial.Reset(u.zipped)
 	u.serial.Multistream(false)
 	return err

@@ -77,7 +77,7 @@ func FuzzUnzip(f *testing.F) {
 		if err == nil {
 			want, wantErr := io.ReadAll(z)
 			got, err := io.ReadAll(u)
-			require.Equal(t, wantErr, err)
+			require.ErrorIs(t, err, wantErr)
 			require.Equal(t, want, got)
 		}
 	})
