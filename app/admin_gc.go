@@ -228,6 +228,9 @@ const Forever = ports.Forever
 // [ErrTooOld] if GC has already passed TS. If the client's keyspace has keyspace-level GC, the barrier is also set for
 // the keyspace, and only a client of that keyspace can delete it there.
 //
+// If TS is the saved position of a watch, ErrTooOld means that the position has expired. A watch from a newer timestamp
+// would skip changes, so start over from a new snapshot.
+//
 // On PD 8.5 a barrier is a service safe point. Its name is a path: no part between slashes may be empty, "." or "..". A
 // collector that ignores service safe points, such as client-go's, can pass the barrier. If such a collector has
 // already passed TS, the call also deletes the previous barrier with this name. After a barrier that held back TiDB's
