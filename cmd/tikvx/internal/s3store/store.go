@@ -60,6 +60,8 @@ type Store struct {
 	outage atomic.Pointer[error]
 	// isUnconditional is set once the service has accepted an upload only without If-None-Match.
 	isUnconditional atomic.Bool
+	// hasRanges is set while a download fetches ranges. Only one does so at a time, which bounds their memory.
+	hasRanges atomic.Bool
 	// mu protects quietUntil, the earliest time of the next call of OnRetry.
 	mu         sync.Mutex
 	quietUntil time.Time

@@ -31,7 +31,7 @@ import (
 type interceptor func(w http.ResponseWriter, r *http.Request, next http.Handler)
 
 // serve starts a service with the bucket "bucket", and confines the SDK to it.
-func serve(t *testing.T, intercept interceptor) *s3mem.Backend {
+func serve(t testing.TB, intercept interceptor) *s3mem.Backend {
 	backend := s3mem.New()
 	require.NoError(t, backend.CreateBucket("bucket"))
 	service := gofakes3.New(backend).Server()
@@ -47,7 +47,7 @@ func serve(t *testing.T, intercept interceptor) *s3mem.Backend {
 	return backend
 }
 
-func open(t *testing.T, url string) *Store {
+func open(t testing.TB, url string) *Store {
 	at, err := Parse(url)
 	require.NoError(t, err)
 	s, err := New(t.Context(), at)
