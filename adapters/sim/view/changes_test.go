@@ -43,6 +43,22 @@ func TestNoChangedFieldIsHidden(t *testing.T) {
 	}
 }
 
+func TestOnlyTextIsDividedAtCommas(t *testing.T) {
+	describe := func(value, other string) string {
+		return describeValue(NewPair(nil, []byte(value), false).text(), NewPair(nil, []byte(other), false).text())
+	}
+	const lease = "lease\x01\x06\x6d\x00\x00\x00\x04\x00\x01\x06\x6d"
+	const renewed, held = lease + "\x01\x02\x03\x04\x00\x01ada", lease + "\x00,\x03,\x00\x01ada"
+	require.Equal(t, `"…\x01\x06m\x01\x02\x03\x04\x00\x01ada"`, describe(renewed, held))
+
+	for filler, divided := range map[string]bool{"é": true, "\r\n\t": true, `\x00`: true, "\x00": false, "\xff": false} {
+		record := strings.Repeat(filler, shownRunes) + ","
+		require.Equal(t, divided, strings.Contains(describe(record+"a:1", record+"b:1,a:1"), "without"), "%q", filler)
+	}
+	long := strings.Repeat("é", maxCompared)
+	require.Equal(t, `"…a:1…"`, describe("id:12,a:1,x"+long, "id:12,a:0,x"+long), "the compared part ends inside a rune")
+}
+
 func TestWriteIsComparedWithTheVersionThatItReplaces(t *testing.T) {
 	order := func(fields string) []Pair { return []Pair{{Key: "k", Value: strings.Repeat("x", shownRunes) + fields}} }
 	first, moved, paid := order(",London,open,0"), order(",Paris,open,0"), order(",Paris,open,50")

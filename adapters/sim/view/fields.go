@@ -2,8 +2,10 @@ package view
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 )
 
 // maxEditFields limits the search for the end of an edit. A longer edit is split.
@@ -16,7 +18,15 @@ type edit struct {
 	fields, others []string
 }
 
-// editsOf compares two values field by field, in order. Commas separate the fields, as in JSON, so a value in another
+// isText reports whether a value with the escapes of [Printable] is UTF-8 without control characters, apart from tabs
+// and line breaks.
+func isText(escaped string) bool {
+	value, err := strconv.Unquote(`"` + escaped + `"`)
+	isBinary := func(r rune) bool { return unicode.IsControl(r) && !strings.ContainsRune("\t\n\r", r) }
+	return err == nil && utf8.ValidString(value) && !strings.ContainsFunc(value, isBinary)
+}
+
+// editsOf compares two texts field by field, in order. Commas separate the fields, as in JSON, so a text in another
 // format may be one field.
 func editsOf(value, other string) []edit {
 	fields, others := strings.Split(value, ","), strings.Split(other, ",")

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/tikvx/tikvx/internal/tuplecodec"
 )
@@ -32,7 +33,11 @@ func (p Pair) text() string {
 	if p.long == "" {
 		return p.Value
 	}
-	quoted := strconv.Quote(p.long[:min(len(p.long), maxCompared)])
+	end := min(len(p.long), maxCompared)
+	for end < len(p.long) && end > maxCompared-utf8.UTFMax && !utf8.RuneStart(p.long[end]) {
+		end-- // half a rune would make a text look binary
+	}
+	quoted := strconv.Quote(p.long[:end])
 	if len(p.long) > maxCompared {
 		return quoted[1:len(quoted)-1] + "…"
 	}
