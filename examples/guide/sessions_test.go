@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"testing"
 	"time"
 
@@ -37,7 +38,8 @@ func TestSweeperNeverDeletesARenewedSession(t *testing.T) {
 	simtest.Check(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
 		startSessions(w, db, time.Second, "abandoned", "renewed")
 		var renewal error
-		lag := time.Duration(w.Choose(8)) * time.Millisecond
+		random := rand.New(rand.NewPCG(w.Seed(), 0)) // of math/rand/v2
+		lag := time.Duration(random.IntN(8)) * time.Millisecond
 		w.Go("user", func(ctx context.Context) error {
 			renewal = db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
 				defer time.Sleep(time.Second + lag) // virtual time
@@ -50,6 +52,7 @@ func TestSweeperNeverDeletesARenewedSession(t *testing.T) {
 			return sweepSessions(ctx, db)
 		})
 		w.Wait()
+		time.Sleep(time.Second) // a fault may have stopped PD's clock before the sessions expired
 		w.NoErr(sweepSessions(w.Context(), db))
 		w.Sometimes("the renewal wins", renewal == nil)
 		w.Sometimes("the sweeper wins", errors.Is(renewal, tikvx.ErrNotFound))
