@@ -40,7 +40,7 @@ func (p drawnProgram) test(w *simtest.World, db *app.Client) string {
 				run = p.recovery.run
 			}
 			seen[i] += "^"
-			result := run(ctx, caller{w: w, db: db})
+			result := run(ctx, caller{w: w, db: db, raw: p.cfg.RawKeys, marks: &seen[i]})
 			seen[i] += result
 			return nil
 		}
@@ -82,6 +82,15 @@ func TestDrawnSearchesFindTheSameOutcomesWithoutAKillsLocks(t *testing.T) {
 		programs = 1
 	}
 	compareDrawn(t, programs, drawKillProgram)
+}
+
+// The first programs have one loop each, so the test fails if the search misses any way to count rounds.
+func TestDrawnSearchesFindTheSameOutcomesOfAKillInALoop(t *testing.T) {
+	programs := max(*drawnPrograms/10, uint64(len(countedLoops())))
+	if testing.Short() {
+		programs = 2
+	}
+	compareDrawn(t, programs, drawLoopProgram)
 }
 
 // compareDrawn checks that programs have the same outcomes as in a search with times, which also keeps all locks.

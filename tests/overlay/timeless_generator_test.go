@@ -37,6 +37,9 @@ type caller struct {
 	w  *simtest.World
 	db *app.Client
 	tx *app.Txn
+	// raw is set if the program uses raw keys. marks is a part of the task's outcome that survives a kill.
+	raw   bool
+	marks *string
 }
 
 // generator draws a program. value is what the current task writes, and sleeps the number of sleeps that are left.
@@ -245,7 +248,7 @@ func (g *generator) transaction(n int) action {
 	}
 	return action{fmt.Sprintf("%s Update {%s}", kind, body.text), func(ctx context.Context, c caller) (seen string) {
 		err := c.db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
-			seen = body.run(ctx, caller{c.w, c.db, tx})
+			seen = body.run(ctx, caller{w: c.w, db: c.db, tx: tx})
 			if hasFailed(seen) {
 				return errors.New("given up")
 			}

@@ -126,6 +126,16 @@ func requireReached(t *testing.T, cfg sim.Config, outcome string, test searchedT
 	require.Equal(t, want, found)
 }
 
+// retriedWrite writes y in an Update, and reports whether that was retried.
+func retriedWrite(ctx context.Context, db *app.Client, opt app.TxnOption) string {
+	attempts := 0
+	_ = db.Update(ctx, func(_ context.Context, tx *app.Txn) error {
+		attempts++
+		return tx.Put([]byte("y"), []byte("1"))
+	}, opt)
+	return fmt.Sprint(attempts > 1)
+}
+
 func TestBuildNeedsTimesOnlyInATask(t *testing.T) {
 	ids, names := tuple.Of1[string](tuple.New("id")), tuple.Of1[string](tuple.New("name"))
 	people := table.New(tuple.Space(ids), ids.Key, table.Unique(tuple.Space(names), names.Key))
@@ -236,6 +246,24 @@ func TestSearchStartsOverAtATTL(t *testing.T) {
 // No test uses a clock, but each can notice a pause.
 func TestSearchWithoutTimesPausesWhereThatMatters(t *testing.T) {
 	for name, task := range map[string]observer{
+		"CommitWithin in Update": func(ctx context.Context, _ *simtest.World, db *app.Client) string {
+			return retriedWrite(ctx, db, app.CommitWithin(10*time.Second))
+		},
+		"CommitWithin below a long default timeout": func(ctx context.Context, w *simtest.World, _ *app.Client) string {
+			return retriedWrite(ctx, w.Client("patient", app.WithDefaultTimeout(2*time.Minute)), app.CommitWithin(time.Minute))
+		},
+		"CommitWithin beyond the default timeout": func(ctx context.Context, w *simtest.World, db *app.Client) string {
+			tx, err := db.Begin(ctx, app.CommitWithin(time.Minute))
+			w.NoErr(err)
+			w.NoErr(tx.Put([]byte("y"), []byte("1")))
+			_, err = tx.Commit(ctx)
+			return fmt.Sprint(err != nil)
+		},
+		"CommitWithin below a long deadline": func(ctx context.Context, _ *simtest.World, db *app.Client) string {
+			ctx, cancel := context.WithTimeout(ctx, 2*time.Hour)
+			defer cancel()
+			return retriedWrite(ctx, db, app.CommitWithin(time.Minute))
+		},
 		"CommitWithin": func(ctx context.Context, w *simtest.World, db *app.Client) string {
 			tx, err := db.Begin(ctx, app.CommitWithin(10*time.Second))
 			w.NoErr(err)

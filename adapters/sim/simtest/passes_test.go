@@ -2,6 +2,7 @@ package simtest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -33,8 +34,10 @@ func TestEachPassHasItsTestAndItsRowInTheManual(t *testing.T) {
 	require.NoError(t, err)
 	files, err := filepath.Glob("*_test.go")
 	require.NoError(t, err)
+	timeless, err := filepath.Glob("../../../tests/overlay/timeless*_test.go")
+	require.NoError(t, err)
 	var tests []byte
-	for _, file := range append(files, "../../../tests/overlay/timeless_test.go") {
+	for _, file := range append(files, timeless...) {
 		text, err := os.ReadFile(file)
 		require.NoError(t, err)
 		tests = append(tests, text...)
@@ -203,6 +206,36 @@ func TestEndlessSearchShowsItsLongestRun(t *testing.T) {
 		"; use fewer tasks, calls or choices")
 	require.Contains(t, found.failure, "Reorderings is ignored")
 	require.Empty(t, searchUpTo(t, 400, rawCluster, b, proposers(1)).failure)
+}
+
+// Retries after conflicts and a restart make the runs longer, but not without end.
+func TestTransfersAreNotSaidToOvertakeForEver(t *testing.T) {
+	transfer := func(ctx context.Context, tx *app.Txn) error {
+		from, _ := tx.Get(ctx, []byte("from"))
+		return errors.Join(tx.Put([]byte("from"), []byte(string(from)+"-")), tx.Put([]byte("to"), []byte("+")))
+	}
+	bounds := sim.Bounds{AllOrders: true, Reduce: true, Kills: 1}
+	found := searchUpTo(t, 100, sim.Config{}, bounds, func(w *World, _ *app.Client) string {
+		for _, name := range []string{"a", "b", "c"} {
+			w.Process(name, func(ctx context.Context, db *app.Client) error { return db.Update(ctx, transfer) })
+		}
+		return ""
+	})
+	require.Contains(t, found.failure, "\nraise -timeout, or make fewer runs: ")
+	require.NotContains(t, found.failure, "overtake")
+}
+
+// tests/overlay follows this advice.
+func TestLongPausesWithoutAClockAreAdvisedToUseAllOrders(t *testing.T) {
+	const advice = "set AllOrders, and neither Thorough nor Expiries"
+	adviceIn := func(m mode) string {
+		s := session{mode: m}
+		s.bounds = &oneExpiry
+		return s.adviceOnRuns()
+	}
+	require.Contains(t, adviceIn(mode{thorough: true, timeless: true}), advice)
+	require.NotContains(t, adviceIn(mode{thorough: true, timeless: true, omitsLongestJump: true}), advice)
+	require.NotContains(t, adviceIn(mode{thorough: true}), advice)
 }
 
 func TestTaskThatStartsOverAfterAnExpiryIsAdvisedToSetExpiries(t *testing.T) {

@@ -19,8 +19,8 @@ const (
 )
 
 // describeValue quotes a value. It reduces a long one to the fields that differ from another version, and names those
-// that only the other has: `"…\"Rev\":2}" (without "\"Owner\":7")`. A binary value is a single field. other is "" if there
-// is no other version.
+// that only the other has: `"…\"Rev\":2}" (without "\"Owner\":7")`. A binary value is a single field. other is "" if
+// there is no other version.
 func describeValue(value, other string) string {
 	if other == "" || other == value || utf8.RuneCountInString(value) <= shownRunes {
 		return `"` + head(value, shownRunes) + `"`
