@@ -7,12 +7,13 @@ import (
 	"slices"
 
 	"github.com/tikvx/tikvx/core/buffer"
+	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/core/sm"
 )
 
 // FreezeWrites returns a reader for a loop that makes several calls, and must not see the writes of its own body. If r
-// is a transaction or wraps one, the reader's Scan and BatchGet see the transaction's writes as they were at its first
-// Scan. The reader is not safe for concurrent use.
+// is a transaction or wraps one, the reader's Scan, and a BatchGet that follows it, see the transaction's writes as
+// they were at its first Scan. The reader is not safe for concurrent use.
 func (Access) FreezeWrites(r Reader) Reader { return &frozenReader{Reader: r} }
 
 // IsOutdated reports whether a reader from [Access.FreezeWrites] would now return a locked version that differs from a
@@ -36,6 +37,10 @@ func (Access) Superseded(ctx context.Context, r Reader, keys [][]byte) (_ []KV, 
 	if len(keys) == 0 {
 		return nil, nil
 	}
+	if f, ok := r.(*frozenReader); ok && f.Reader != Reader(t) {
+		defer t.snapshot.client.observe(&ctx, &err, op, len(keys), f.options.cost).end(&err)
+		return f.readSuperseded(ctx, op, keys)
+	}
 	defer t.snapshot.client.observe(&ctx, &err, op, len(keys), t.snapshot.options.cost).end(&err)
 	return t.readSuperseded(ctx, op, keys)
 }
@@ -50,7 +55,7 @@ func (Access) Conflict(r Reader, op string, key []byte, text string) *Error {
 	return e
 }
 
-// txnOf returns the transaction that r is, or that r has scanned if it is a frozenReader. Otherwise it returns nil.
+// txnOf returns the transaction that r is, or that r has last scanned if it is a frozenReader, or else nil.
 func txnOf(r Reader) *Txn {
 	if f, ok := r.(*frozenReader); ok {
 		return f.txn
@@ -61,52 +66,99 @@ func txnOf(r Reader) *Txn {
 
 // frozenReader is the reader of [Access.FreezeWrites]. It is also an option of its own scans, and so reaches a
 // transaction through an application's implementation of [Reader].
+//
+// Such a reader may guard its transaction with a mutex, or replace it between two calls. Outside that reader's calls,
+// frozenReader therefore uses only those methods of the transaction that may be called outside the guard.
 type frozenReader struct {
 	Reader
-	// txn and writes are set by the first scan of a transaction.
-	txn    *Txn
-	writes buffer.View
+	// txn is the transaction of the latest scan, or nil. options are its read settings at that scan.
+	txn     *Txn
+	options readSettings
+	// writes are the writes of writer at its first scan, and latest are those at its latest scan.
+	writer         *Txn
+	writes, latest buffer.View
 }
 
 func (f *frozenReader) applyScan(s *scanSettings) { s.frozen = f }
 
-// writesOf returns the writes that a scan of t merges. f may be nil. The caller may call buffer.View.
+// writesOf returns the writes that a scan of t merges. f may be nil. The caller has entered the guard, and may call
+// buffer.View.
 func (f *frozenReader) writesOf(t *Txn) buffer.View {
-	if f != nil && f.txn == nil {
-		f.txn, f.writes = t, t.buffer.View()
+	if f == nil {
+		return t.buffer.View()
 	}
-	if f != nil && f.txn == t {
-		return f.writes
+	f.txn, f.options, f.latest = t, t.snapshot.options, t.buffer.View()
+	if f.writer != t {
+		f.writer, f.writes = t, f.latest
 	}
-	return t.buffer.View()
+	return f.writes
 }
 
 // Scan implements [Reader].
 func (f *frozenReader) Scan(ctx context.Context, opts ...ScanOption) iter.Seq2[KV, error] {
-	return f.Reader.Scan(ctx, append(slices.Clip(opts), f)...)
+	return func(yield func(KV, error) bool) {
+		f.txn = nil // the wrapped reader may have moved on to a snapshot
+		f.Reader.Scan(ctx, append(slices.Clip(opts), f)...)(yield)
+	}
 }
 
-// BatchGet implements [Reader]. It bypasses the wrapped reader only if that would show a later write.
+// BatchGet implements [Reader].
 func (f *frozenReader) BatchGet(ctx context.Context, keys [][]byte) (_ Pairs, err error) {
 	const op = "batch get"
-	t := f.txn
-	if t == nil || !f.anyRewritten(keys) {
+	if f.txn == nil || !slices.ContainsFunc(keys, f.isRewritten) {
 		return f.Reader.BatchGet(ctx, keys)
+	}
+	t, ok := f.Reader.(*Txn)
+	if !ok {
+		return f.scanRewritten(ctx, keys)
 	}
 	defer t.snapshot.client.observe(&ctx, &err, op, len(keys), t.snapshot.options.cost).end(&err)
 	return t.readKeys(ctx, op, keys, &f.writes)
 }
 
-// anyRewritten reports whether the write buffer may differ from the frozen writes at one of the keys.
-func (f *frozenReader) anyRewritten(keys [][]byte) bool {
-	t := f.txn
-	if t.guard.enterRead() != guardOK {
-		return true // readKeys reports the error
+// isRewritten reports whether the transaction has changed a key between its first and its latest scan.
+func (f *frozenReader) isRewritten(key []byte) bool {
+	before, stateBefore := f.writes.Get(key)
+	now, state := f.latest.Get(key)
+	return state != stateBefore || !bytes.Equal(now, before)
+}
+
+// scanRewritten implements BatchGet through an application's reader. Only a scan can carry the frozen writes through
+// that reader, so each rewritten key costs a scan.
+func (f *frozenReader) scanRewritten(ctx context.Context, keys [][]byte) (Pairs, error) {
+	var rewritten Pairs
+	var rest [][]byte
+	for _, k := range key.Sorted(keys) {
+		if !f.isRewritten(k) {
+			rest = append(rest, k)
+			continue
+		}
+		for kv, err := range f.Scan(ctx, Within(SingleKey(k))) {
+			if err != nil {
+				return nil, err
+			}
+			rewritten = append(rewritten, kv)
+		}
 	}
-	defer t.guard.leaveRead()
-	return slices.ContainsFunc(keys, func(key []byte) bool {
-		before, stateBefore := f.writes.Get(key)
-		now, state := t.buffer.Get(key)
-		return state != stateBefore || !bytes.Equal(now, before)
-	})
+	others, err := f.Reader.BatchGet(ctx, rest)
+	if err != nil {
+		return nil, err
+	}
+	return mergePairs(rewritten, others), nil
+}
+
+// readSuperseded is like [Txn.readSuperseded], but reads from a snapshot of its own, outside the guard.
+func (f *frozenReader) readSuperseded(ctx context.Context, op string, keys [][]byte) (old []KV, _ error) {
+	t, sorted := f.txn, key.Sorted(keys)
+	s := Snapshot{client: t.snapshot.client, ts: t.readAny(), options: f.options, holdsLocks: true}
+	stored, err := s.batchGet(ctx, op, sorted)
+	if err != nil {
+		return nil, err
+	}
+	for _, k := range sorted {
+		if value, err := stored.Get(k); t.lockedOtherThan(k, value, err == nil) {
+			old = append(old, KV{Key: k, Value: value})
+		}
+	}
+	return old, nil
 }

@@ -129,3 +129,36 @@ func TestFilteredPageFailsAsAWhole(t *testing.T) {
 		require.True(w, found == nil && next == "")
 	})
 }
+
+// The record after those that PageWhere may read cannot be decoded, so a longer step would fail.
+func TestFilteredPageThatIsOverHalfFullReadsAShortStep(t *testing.T) {
+	run(t, func(w world) {
+		all := w.numbered(withCity, 100, "a")
+		w.do(bypass(ids.Key(all[60].ID), "no JSON"))
+		for _, keys := range []app.KeyRange{ids.Range(), cities.Range()} {
+			for rejected, want := range map[int]error{1: nil, 9: nil, 10: table.ErrCorrupt} {
+				keep := func(r rec) bool { return r.N >= rejected }
+				found, _, err := withCity.PageWhere(w.ctx, w.snapshot(), table.Query{Range: keys, Limit: 20}, keep)
+				require.ErrorIs(w, err, want)
+				if want == nil {
+					require.Equal(w, all[rejected:rejected+20], found)
+				}
+			}
+		}
+	})
+}
+
+func TestFilteredPageReadsFullStepsAfterAShortOne(t *testing.T) {
+	run(t, func(w world) {
+		w.numbered(withCity, 900, "a")
+		examined := 0
+		_, next, err := withCity.PageWhere(w.ctx, w.snapshot(), table.Query{Range: cities.Range(), Limit: 20},
+			func(r rec) bool {
+				examined++
+				return r.N < 19
+			})
+		w.NoErr(err)
+		require.NotEmpty(w, next)
+		require.Equal(w, 20+40+3*255, examined)
+	})
+}

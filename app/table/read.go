@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -68,7 +69,7 @@ func (t *Table[R]) BatchGet(ctx context.Context, r app.Reader, keys [][]byte) ([
 	records := make([]*R, len(keys))
 	for i, key := range keys {
 		if value := valueOf(found, key); value != nil {
-			record, _, err := t.follow(ctx, &pager{reader: r, source: r}, through[i], app.KV{Key: key, Value: value}, targets)
+			record, _, err := t.follow(ctx, &pager{reader: r}, through[i], app.KV{Key: key, Value: value}, targets)
 			if err != nil {
 				return nil, err
 			}
@@ -146,8 +147,8 @@ const furtherPages = 4
 // records in the query's order, and must not use the transaction.
 //
 // PageWhere first reads what Page reads. While the page is not full, it reads up to 1,020 further keys of the range, in
-// four steps that each take the round trips of a Page. A page can therefore be short or empty although others follow:
-// stop only at an empty cursor.
+// four steps that each take the round trips of a Page. The first of these reads at most twice q.Limit keys if the page
+// is more than half full. A page can be short or empty although others follow: stop only at an empty cursor.
 //
 // The cursors are those of Page, and either method accepts the other's. A cursor can contain the key of a record that
 // keep has rejected. If a caller must not learn such keys, exclude them with q.Range.
@@ -162,7 +163,7 @@ func (t *Table[R]) PageWhere(
 	}
 	p, limit := newPager(r), q.Limit
 	records = []R{}
-	for range 1 + furtherPages {
+	for step := range 1 + furtherPages {
 		var rows []row[R]
 		if rows, next, err = t.page(ctx, p, q); err != nil {
 			return nil, "", err
@@ -179,13 +180,16 @@ func (t *Table[R]) PageWhere(
 			break
 		}
 		q.Cursor, q.Limit = next, scanPage
+		if step == 0 && 2*len(records) > limit { // most records match, so a short step will probably fill the page
+			q.Limit = min(2*limit, scanPage)
+		}
 	}
 	return records, next, nil
 }
 
 // pager holds the state of the pages of one call.
 type pager struct {
-	// reader is the caller's reader. The pages are read from source.
+	// reader is the caller's reader. The pages are read from source, which is nil for a read by keys.
 	reader, source app.Reader
 	// resumed is set once a loop's body has run.
 	resumed bool
@@ -345,6 +349,16 @@ func (t *Table[R]) follow(
 // explainMismatch returns the error for an entry that its record lacks. If the transaction has locked a newer version
 // of either, the two are from different timestamps, and the table may be intact.
 func (t *Table[R]) explainMismatch(ctx context.Context, p *pager, ix Index[R], entry app.KV) error {
+	if p.source == nil {
+		// Only a scan finds the transaction behind an application's reader. A pipelined transaction rejects scans, and has
+		// no locked versions.
+		p = newPager(p.reader)
+		var e *app.Error
+		_, err := collect(ctx, p.source, app.Within(app.SingleKey(entry.Key)))
+		if err != nil && (!errors.As(err, &e) || e.Code != app.ErrMisuse) {
+			return err
+		}
+	}
 	switch superseded, err := (app.Access{}).Superseded(ctx, p.source, append(t.targets(entry), entry.Key)); {
 	case err != nil:
 		return err

@@ -76,6 +76,9 @@ func (t *Table[R]) checkUnmoved(ctx context.Context, r app.Reader, ix Index[R], 
 		return err
 	}
 	for _, old := range superseded {
+		if !(app.Access{}).IsOutdated(r, old) {
+			continue // the transaction wrote the record before the loop, which sees only that version
+		}
 		entry := app.KV{Value: old.Key}
 		_, before, _ := t.target(ix, entry, app.Pairs{old}) // an absent or undecodable version has no entries
 		_, now, err := t.target(ix, entry, read)

@@ -252,12 +252,41 @@ func TestIndexReadConflictsWithANewerLockedVersion(t *testing.T) {
 			w.NoErr(errorOf(everyIndex.Get(w.ctx, tx, ids.Key(old.ID))))
 			w.do(put(everyIndex, newer))
 			w.NoErr(errorOf(tx.GetForUpdate(w.ctx, []byte(locked))))
-			require.ErrorIs(w, errorOf(everyIndex.Get(w.ctx, tx, emails.Key(entry))), app.ErrConflict)
+			for _, r := range []app.Reader{tx, &countingReader{Reader: tx}} {
+				require.ErrorIs(w, errorOf(everyIndex.Get(w.ctx, r, emails.Key(entry))), app.ErrConflict, "%T", r)
+			}
 			_, _, err = everyIndex.Page(w.ctx, &countingReader{Reader: tx}, table.Query{Range: emails.Range(), Limit: 9})
 			require.ErrorIs(w, err, app.ErrConflict)
 			w.NoErr(tx.Rollback(w.ctx))
 		}
 	})
+}
+
+// Before its loop, the transaction moves a record of which it has locked a newer version. That is a conflict only if
+// the other transaction has moved the record, too.
+func TestScanAfterAWriteOverANewerLockedVersion(t *testing.T) {
+	last := loopRecord("m", loopSize-1)
+	counted := last
+	counted.N = 1
+	for rival, want := range map[rec]error{counted: nil, movedTo("y", last): app.ErrConflict} {
+		run(t, func(w world) {
+			w.do(put(everyIndex, loopRecords()...))
+			tx := w.begin(func(ctx context.Context, tx *app.Txn) error {
+				return errorOf(everyIndex.Get(ctx, tx, ids.Key("m000")))
+			}, app.Pessimistic())
+			w.lockNewer(w.ctx, tx, 1, last.ID, put(everyIndex, rival))
+			w.NoErr(put(everyIndex, movedTo("z", rival))(w.ctx, tx))
+			var got rec
+			var err error
+			for got, err = range everyIndex.Scan(w.ctx, tx, table.Query{Range: cities.Range()}) {
+			}
+			require.ErrorIs(w, err, want)
+			if want == nil {
+				require.Equal(w, movedTo("z", rival), got)
+			}
+			w.NoErr(tx.Rollback(w.ctx))
+		})
+	}
 }
 
 func TestLockedRecordThatLacksItsEntryIsCorrupt(t *testing.T) {
@@ -269,6 +298,9 @@ func TestLockedRecordThatLacksItsEntryIsCorrupt(t *testing.T) {
 			w.NoErr(errorOf(tx.GetForUpdate(ctx, ids.Key(r.ID))))
 			return errorOf(everyIndex.Get(ctx, tx, emails.Key("z")))
 		}, app.Pessimistic()), table.ErrCorrupt)
+		require.ErrorIs(w, w.try(func(ctx context.Context, tx *app.Txn) error {
+			return errorOf(everyIndex.Get(ctx, tx, emails.Key("z")))
+		}, app.Pipelined()), table.ErrCorrupt, "a transaction that cannot scan")
 	})
 }
 
