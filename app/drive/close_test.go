@@ -135,6 +135,76 @@ func TestHandOverAfterCloseDropsOperation(t *testing.T) {
 	})
 }
 
+// pausingContext blocks the caller that asks for a value until resume is closed. An operation asks after the driver has
+// counted it, and before Close can find it.
+type pausingContext struct {
+	context.Context
+	resume chan struct{}
+}
+
+func (c pausingContext) Value(any) any {
+	<-c.resume
+	return nil
+}
+
+// closeDuring closes a driver while start is paused in its context, and returns the errors of both.
+func closeDuring(ctx context.Context, d *Driver, start func(context.Context) error) (startErr, closeErr error) {
+	d.metered.Store(true)
+	paused := pausingContext{context.Background(), make(chan struct{})}
+	started, closed := make(chan error), make(chan error)
+	go func() { started <- start(paused) }()
+	synctest.Wait()
+	go func() { closed <- d.Close(ctx) }()
+	synctest.Wait()
+	close(paused.resume)
+	return <-started, <-closed
+}
+
+// Close cancels an operation that starts in the background meanwhile, or drops it if the loops have stopped.
+func TestCloseEndsAnOperationThatIsBeingHosted(t *testing.T) {
+	for _, ended := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			d, _ := startDriver(nil)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			var wantStart error
+			if ended {
+				cancel()
+				wantStart = ErrClosed
+			}
+			wantClose := ctx.Err()
+			startErr, closeErr := closeDuring(ctx, d, func(ctx context.Context) error {
+				_, err := NewPool[keptMachine](d, key.Codec{}).HostFor(ctx, func(m *keptMachine) { m.onCancel = func() {} })
+				return err
+			})
+			require.Equal(t, []error{wantStart, wantClose}, []error{startErr, closeErr})
+		})
+	}
+}
+
+func TestCloseCancelsAnEndableOperationThatIsStarting(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, _ := startDriver(nil)
+		began := time.Now()
+		startErr, closeErr := closeDuring(t.Context(), d, func(ctx context.Context) error { return d.Await(ctx, time.Hour) })
+		require.Equal(t, []error{ErrClosed, nil}, []error{startErr, closeErr})
+		require.Zero(t, time.Since(began))
+	})
+}
+
+// Sleep reuses the operation of an Await that Drain has rejected.
+func TestDrainDoesNotShortenASleep(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, _ := startDriver(nil)
+		defer closeDriver(t, d)
+		require.NoError(t, d.Drain(t.Context()))
+		require.Equal(t, ErrClosed, d.Await(t.Context(), time.Hour))
+		began := time.Now()
+		require.NoError(t, d.Sleep(t.Context(), time.Second))
+		require.Equal(t, time.Second, time.Since(began))
+	})
+}
+
 func TestDriversShareNoState(t *testing.T) {
 	a, fa := startDriver(nil)
 	b, fb := startDriver(nil)
@@ -255,6 +325,27 @@ func TestPanicInTableFailsAllOperations(t *testing.T) {
 		require.Equal(t, want, <-waits)
 		require.Equal(t, want, fakePool(d).Op().Run(context.Background()))
 		closeDriver(t, d)
+	})
+}
+
+// The panic stops the loops, so the background operation for which Drain waits will never finish.
+func TestPanicInTableEndsADrain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, f, _ := startWithPanic(&panicVisitor{machine: "route.StoreTable", kind: ports.EventLearn})
+		defer closeDriver(t, d)
+		op := fakePool(d).Op()
+		op.Machine.init(2, 1)
+		time.AfterFunc(time.Millisecond, func() { f.take()[0].reply() })
+		require.NoError(t, op.Run(t.Context()))
+		op.Release()
+		time.AfterFunc(time.Second, func() {
+			f.sink.Post(ports.Event{Kind: ports.EventLearn, Fact: &ports.Fact{Kind: ports.FactStoreAlive}})
+		})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		began := time.Now()
+		require.NoError(t, d.Drain(ctx))
+		require.Equal(t, time.Second, time.Since(began))
 	})
 }
 

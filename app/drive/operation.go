@@ -224,15 +224,19 @@ func (o *operation) keep() uint32 {
 }
 
 // hostKept starts a background operation that runs until it is cancelled. The caller must add the operation to its
-// loop. hostKept returns a token generation that is valid for the current use.
-func (o *operation) hostKept(ctx context.Context) uint32 {
+// loop. hostKept returns a token generation that is valid for the current use, or false if the loops have stopped. The
+// caller must then finish the operation.
+func (o *operation) hostKept(ctx context.Context) (gen uint32, ok bool) {
 	o.startObserving(ctx)
-	o.begin(hosted)
+	o.begin(caller)
 	o.hostedAt = o.batch[0].Now
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.queued, o.kept = true, true
-	return o.staleGen + 1
+	if o.driver.aborted.Load() { // Close sets aborted before it looks for background operations
+		return 0, false
+	}
+	o.runner, o.queued, o.kept = hosted, true, true
+	return o.staleGen + 1, true
 }
 
 // unwind finishes an operation after a panic or runtime.Goexit in run. Without unwind, Close would wait for the
@@ -284,8 +288,8 @@ func (o *operation) stepPosted(ctx context.Context) (done bool, err error) {
 	}
 }
 
-// begin opens the mailbox and queues EventStart as the first event. If Drain has already been called, a kept operation
-// (see [Op.Keep]) is cancelled at once.
+// begin opens the mailbox and queues EventStart as the first event. If Drain or Close has already been called, a kept
+// operation (see [Op.Keep]) is cancelled at once.
 func (o *operation) begin(by runner) {
 	if !o.unseeded {
 		o.env.Rand = sm.NewRand(o.driver.Draw())
@@ -296,7 +300,7 @@ func (o *operation) begin(by runner) {
 	o.runner, o.staleGen = by, o.env.Gen()
 	kept := o.kept
 	o.mu.Unlock()
-	if kept && o.driver.draining.Load() {
+	if kept && o.driver.isShuttingDown() {
 		o.queueEvent(ports.EventCancel, o.batch[0].Now)
 	}
 }

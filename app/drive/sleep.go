@@ -28,10 +28,10 @@ func (d *Driver) Await(ctx context.Context, pause time.Duration) error {
 	op := d.sleeps.Op()
 	defer op.Release()
 	op.Machine = sleep{until: d.Now().Add(pause)}
-	op.Endable()
 	if d.draining.Load() {
 		return ErrClosed
 	}
+	op.Endable()
 	if err := op.Run(ctx); err != nil || op.Machine.expired {
 		return err
 	}
