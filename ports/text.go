@@ -48,7 +48,7 @@ func (c CauseKind) Text() string {
 	case CauseClosed:
 		return "closed"
 	case CauseMalformed:
-		return "malformed response"
+		return "malformed answer" // these texts are values of a metric's label, and must not be reworded
 	case CauseRejected:
 		return "call rejected"
 	case CauseNotFound:
