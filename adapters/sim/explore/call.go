@@ -329,8 +329,8 @@ func (t *transition) checkFailure(what string, f *sm.Failure) {
 	switch {
 	case !f.Failed(), c.canceled, c.late:
 	case f.Code == sm.FailAssertion && c.program.Bounds > 0 && c.history.bounds == c.program.Bounds:
-	case f.Code == sm.FailTxnTooOld && c.program.CommitWithin:
-		t.edge.aborted = true
+	case f.Code == sm.FailTxnTooOld:
+		t.recordTooOld()
 	case f.Code == sm.FailKeyExists && len(c.history.absent) > 0:
 	case f.Code == sm.FailConflict:
 		t.recordConflict()
@@ -345,6 +345,14 @@ func (t *transition) checkFailure(what string, f *sm.Failure) {
 	case f.Code != sm.FailLocked || c.program.Ops[c.op].Kind != TryLock:
 		t.report(fmt.Sprintf("%s failed for no good reason (%s): %s", what, f.Code, f.Text))
 	}
+}
+
+// recordTooOld records that a call has failed because of the transaction's time limit.
+func (t *transition) recordTooOld() {
+	if !t.c.program.CommitWithin {
+		t.report("a call failed as too old, although the transaction has no time limit")
+	}
+	t.edge.tooOld = t.c.start
 }
 
 // recordConflict records that a call has failed with a write conflict.

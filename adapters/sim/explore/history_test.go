@@ -105,3 +105,24 @@ func TestConflictsNeedAReason(t *testing.T) {
 	s.spent[Lose] = 1
 	require.Empty(t, x.checkUnexplainedFailure(&s, 0, &edge{conflict: ports.MaxTimestamp}))
 }
+
+// A commit, and a call of a transaction that holds locks, may fail as too old only after the transaction's time limit.
+func TestTooOldNeedsAPassedLimit(t *testing.T) {
+	// earlyClock gives the client timestamps from after the limit, although the oracle's time has not advanced.
+	earlyClock := func(ev *ports.Event) {
+		if ev.Kind == ports.EventTimestamp {
+			ev.TS += leap << ports.LogicalBits
+		}
+	}
+	for _, p := range []Program{
+		program("commit", Write.on("a")), program("advance", Lock.on("a"), Op{Kind: Advance}),
+	} {
+		p.CommitWithin = true
+		s := inOneRegion(p.Name, "", p, program("reader", Get.on("c")))
+		require.Empty(t, New(s.config(0, Expire)).Run().Violation, p.Name)
+
+		c := s.config(0)
+		c.event = earlyClock
+		require.Contains(t, New(c).Run().Violation, "too old before its time limit", p.Name)
+	}
+}

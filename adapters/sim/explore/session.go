@@ -157,7 +157,7 @@ func (t *transition) finishCall(a *pessimistic.Action) {
 	case v == pessimistic.StaleEntry:
 		t.recordStaleEntry(string(a.Key))
 	case v == pessimistic.TooOld:
-		t.edge.aborted = true
+		t.recordTooOld()
 	case v == pessimistic.KeyExists && len(c.history.absent) > 0:
 	case v == pessimistic.Misuse, v == pessimistic.KeyExists, v == pessimistic.Ended:
 		t.report(fmt.Sprintf("a call was rejected (%s): %s", v, a.Text))

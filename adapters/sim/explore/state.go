@@ -50,6 +50,11 @@ func (s *state) now() ports.Timestamp {
 	return ports.ComposeTimestamp(epoch+leap*int64(s.leaps), int64(s.ticks))
 }
 
+// isPastLimit reports whether the oracle's time is more than commitWithin after a start_ts.
+func (s *state) isPastLimit(start ports.Timestamp) bool {
+	return s.now().Physical()-start.Physical() > commitWithin.Milliseconds()
+}
+
 // tick returns a new timestamp of the oracle.
 func (s *state) tick() uint64 {
 	s.ticks++
@@ -415,6 +420,9 @@ func (x *Explorer) move(s *state, member int, world *layout, kind edgeKind, item
 	s.clients[member].client = e.to
 	if e.violation != "" {
 		return memberName(member) + ": " + e.violation
+	}
+	if e.tooOld != 0 && !s.isPastLimit(e.tooOld) {
+		return memberName(member) + ": a call failed as too old before its time limit"
 	}
 	if e.aborted || e.conflict != 0 {
 		if wrong := x.checkUnexplainedFailure(s, member, e); wrong != "" {

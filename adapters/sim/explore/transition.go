@@ -37,8 +37,10 @@ type edge struct {
 	heartbeats []uint64
 	// relocks is set if the heartbeat is locking the primary again.
 	relocks bool
-	// aborted is set if a call failed because the transaction was rolled back, lost a lock or passed its time limit.
+	// aborted is set if a call failed because the transaction was rolled back or lost a lock.
 	aborted bool
+	// tooOld is the transaction's start_ts if a call failed because of its time limit, and otherwise 0.
+	tooOld ports.Timestamp
 	// conflict is not 0 if a call has ended with a write conflict: see [view.horizon].
 	conflict ports.Timestamp
 	// gaveWayTo is the start_ts of the live transaction whose lock has made a serializable commit give up, or 0.
