@@ -25,7 +25,7 @@ const (
 	// call that starves until its deadline exceeds it. longBound applies instead after faults, or if a transaction is
 	// pipelined: a deadlock with a pipelined transaction ends only after seconds, and can recur.
 	healthyBound, longBound = 30 * time.Second, 3 * time.Minute
-	// readBound is the time in which a call of a snapshot returns on a calm cluster.
+	// readBound is the time in which a call of a snapshot returns on a calm cluster; see also latePrimaries.
 	readBound = 8 * time.Second
 	// cleanupTime is the time in which a client removes the locks of its finished transactions.
 	cleanupTime = 5 * time.Second
@@ -36,6 +36,8 @@ type Config struct {
 	// Trace receives the events of the cluster, and History a line for each call.
 	Trace, History io.Writer
 	Coverage       *Coverage
+	// clientOptions are added to those of each client.
+	clientOptions []app.ClientOption
 }
 
 // Result is the result of a run.
@@ -57,6 +59,7 @@ type run struct {
 	world      *sim.World
 	invariants *check.Invariants
 	primaries  BlockedPrimaries
+	late       latePrimaries
 	clients    []*client
 	// flushedPrimary holds the start_ts of each pipelined transaction whose primary has been locked.
 	flushedPrimary map[ports.Timestamp]bool
@@ -178,7 +181,8 @@ func (r *run) open(p *clientPlan) *client {
 	c := &client{name: fmt.Sprint("c", len(r.clients)), results: query.NewResultCache(1 << 20)}
 	s := site{run: r, client: c, arg: p.arg}
 	c.defaults = build[app.TxnOption](s, p.defaults)
-	db, _, err := embed.Tasks(r.world, c.name, r.plan.seed, build[app.ClientOption](s, p.options)...)
+	options := append(build[app.ClientOption](s, p.options), r.clientOptions...)
+	db, _, err := embed.Tasks(r.world, c.name, r.plan.seed, options...)
 	if err != nil {
 		panic(err)
 	}
@@ -286,6 +290,7 @@ func (r *run) startSlowPlans() {
 type monitor struct{ *run }
 
 func (m monitor) Submitted(a *sim.Attempt) {
+	m.late.submitted(a, m.world.Current())
 	if !m.queriesOutcome(a.Request) {
 		m.invariants.Submitted(a.Request)
 	}
@@ -321,6 +326,7 @@ func (m monitor) Executed(h *ports.Header, q ports.Request, r ports.Reply) {
 func (m monitor) Answered(a *sim.Attempt, r ports.Reply) {
 	m.invariants.Answered(a.Request, r)
 	m.recordLockRequest(a.Request, r)
+	m.late.answered(a, r, m.world.Now())
 }
 
 func (monitor) Unanswered(*sim.Attempt, ports.CauseKind)            {}
