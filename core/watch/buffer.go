@@ -145,6 +145,7 @@ func (w *Watch) shed() {
 	}
 	if b.ceiling != noLimit {
 		w.pace.filled = true
+		w.noteFullBuffer()
 		w.notify(Notice{Kind: NoticeFull})
 	}
 }

@@ -1,6 +1,7 @@
 package watch
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -55,4 +56,21 @@ func TestSlowScansAreNotBlamedOnPD(t *testing.T) {
 	require.Equal(t, start, r.safePoint.limit())
 	r.report.idle = reportTicks
 	require.Equal(t, "the scan of region 1 on store 1", r.waitingFor())
+}
+
+func TestQueuedRegionWaitsForTheWatchsOwnScans(t *testing.T) {
+	var bounds []string
+	for i := range 4 * maxScans {
+		bounds = append(bounds, fmt.Sprintf("b%04d", i))
+	}
+	r := newRig(t, Spec{}, bounds...)
+	r.begin()
+	r.rows(1, initialized)
+	r.regionError(1, ports.FaultNotLeader)
+	r.ticks(reportTicks, func() {
+		r.answerProbes()
+		r.rows(2)
+		r.rows(3)
+	})
+	require.Equal(t, "the stores' scans of other regions", r.waiting())
 }

@@ -11,7 +11,7 @@ const minRawPrefixEnds = 3
 // watched range lies on one side of these keys, so only one of its regions can contain any.
 func (w *Watch) notifyRawPrefix(s *span) {
 	w.notify(Notice{Kind: NoticeRawPrefix, Store: s.store, Region: s.id.Region})
-	if s.resolved <= w.caller.through && !w.awaitsBlocker(s) {
+	if w.holdsBack(s) && !w.awaitsBlocker(s) {
 		w.report.rawPrefixEnds++
 	} else {
 		w.report.rawPrefixEnds = 0

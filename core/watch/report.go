@@ -148,6 +148,8 @@ func (w *Watch) waitingFor() string {
 		return ""
 	case w.state == watchSnapshot:
 		return "the end of its snapshot"
+	case !w.caller.waiting && w.catchUp.state == catchUpSpilling:
+		return "its temporary file"
 	case !w.caller.waiting:
 		return "the body of its loop"
 	case w.state == watchFetching, w.stall.state == stallFetching && w.report.ended.awaitsPD():
@@ -156,11 +158,16 @@ func (w *Watch) waitingFor() string {
 		return "the GC safe point from PD"
 	}
 	for _, s := range w.spans.inOrder() {
-		if s.resolved <= w.caller.through {
+		if w.holdsBack(s) {
 			return w.spanWaitingFor(s)
 		}
 	}
 	return ""
+}
+
+// holdsBack reports whether the next batch waits for a span.
+func (w *Watch) holdsBack(s *span) bool {
+	return s.resolved <= w.caller.through || w.catchUp.state == catchUpSpilling && s.resolved < w.buffer.ceiling
 }
 
 // awaitsSafePoint reports whether the check of the safe point is what holds the watch back. While the scans of many
@@ -191,6 +198,8 @@ func (w *Watch) spanWaitingFor(s *span) string {
 		return ""
 	case s.state == spanLive:
 		return "a resolved timestamp of " + region
+	case s.state == spanQueued && w.atScanLimit():
+		return "the stores' scans of other regions"
 	case ended != nil && ended.Kind == NoticeCongested:
 		return fmt.Sprintf("store %d, which is too busy", ended.Store)
 	case ended != nil && ended.Failure != nil && ended.Failure.Fault == ports.FaultServerIsBusy:

@@ -181,6 +181,7 @@ func (w *Watch) onSearchState(out *sm.Effects) {
 	if result.blocker.startTS != 0 && result.blocker.startTS == next.blocker.startTS {
 		w.notify(Notice{Kind: NoticeBlocked, StartTS: next.blocker.startTS})
 		next.backoff = stallTicks
+		w.endCatchUpAt(next.blocker.startTS)
 	}
 	next.blocker = result.blocker
 	for i, s := range w.spans.inOrder() {

@@ -35,6 +35,7 @@ type state struct {
 	// through is the Through of the last batch. busy is set from a batch until the caller demands the next one.
 	through ports.Timestamp
 	busy    bool
+	disk    disk
 	// violation is the first broken invariant.
 	violation string
 }
@@ -46,6 +47,7 @@ func newState(config *Config) *state {
 	s.loadRegions()
 	s.machine.Init(watch.Spec{
 		Range: ports.KeyRange{Start: []byte("a"), End: []byte("q")}, After: s.now, Buffer: s.buffer(),
+		Spills: config.Spills,
 	})
 	s.post(ports.Event{Kind: ports.EventStart})
 	return s
@@ -56,7 +58,7 @@ func (s *state) buffer() int { return cmp.Or(s.config.Room, 1000) * changeSize }
 func (s *state) clone() *state {
 	d := &state{
 		cluster: s.cluster.clone(), env: s.env, cached: s.cached, requests: slices.Clone(s.requests), tick: s.tick,
-		through: s.through, busy: s.busy,
+		through: s.through, busy: s.busy, disk: s.disk,
 	}
 	s.machine.CloneInto(&d.machine)
 	return d
@@ -72,6 +74,7 @@ func (s *state) fingerprint() uint64 {
 		h.Version(r.region)
 	}
 	h.Bool(s.busy)
+	s.disk.fingerprint(h)
 	return h.Sum()
 }
 
@@ -104,19 +107,47 @@ func (s *state) post(first ports.Event) {
 			events = s.perform(&out.List[i], events)
 		}
 		if batch, ok := s.machine.TakeBatch(); ok {
-			s.checkBatch(batch)
-			if s.busy = s.config.SlowCaller; !s.busy {
-				events = append(events, demand())
+			s.onBatch(batch)
+			if !s.config.SlowCaller {
+				events = append(events, s.demand(false))
 			}
 		}
-		if used := s.machine.Buffered(); used > s.buffer() {
-			s.violate("the watch holds %d bytes, and its buffer has %d", used, s.buffer())
-		}
+		s.checkMemory()
 	}
 }
 
-func demand() ports.Event {
-	return ports.Event{Kind: ports.EventLearn, Fact: &ports.Fact{Kind: ports.FactValue, Value: &watch.Demand{}}}
+func (s *state) onBatch(batch watch.Batch) {
+	if s.busy {
+		s.violate("a batch without a demand")
+	}
+	s.busy = true
+	s.disk.pending = batch.Action
+	switch batch.Action {
+	case watch.Yield:
+		s.checkBatch(batch)
+	case watch.Spill:
+		s.spill(batch)
+	case watch.Read:
+		s.disk.through = batch.Through
+	}
+}
+
+// demand ends the caller's work on a batch. If fails is set, the disk fails for it.
+func (s *state) demand(fails bool) ports.Event {
+	s.busy = false
+	d := s.disk.finish(fails)
+	return ports.Event{Kind: ports.EventLearn, Fact: &ports.Fact{Kind: ports.FactValue, Value: &d}}
+}
+
+// checkMemory compares the watch's memory with its buffer. A catch-up can take twice that, and a message of each store.
+func (s *state) checkMemory() {
+	limit := s.buffer()
+	if s.config.Spills {
+		limit = 2*limit + 2*stores*changeSize
+	}
+	if used := s.machine.Buffered(); used > limit {
+		s.violate("the watch holds %d bytes, and its buffer has %d", used, s.buffer())
+	}
 }
 
 // perform performs an effect, and appends its immediate response to events.
@@ -124,6 +155,9 @@ func (s *state) perform(e *sm.Effect, events []ports.Event) []ports.Event {
 	n := slices.IndexFunc(s.feeds, func(f feed) bool { return f.stream == e.Stream })
 	switch e.Kind {
 	case sm.EffectTimestamp:
+		if s.config.Spills && len(s.feeds) == 0 {
+			s.disk.began = s.now
+		}
 		return append(events, ports.Event{Kind: ports.EventTimestamp, Tok: e.Tok, TS: s.now})
 	case sm.EffectArm:
 		if e.Pause != "" {
@@ -151,6 +185,7 @@ func (s *state) perform(e *sm.Effect, events []ports.Event) []ports.Event {
 	case sm.EffectRegister:
 		r := e.Registration
 		if r.Region == 0 { // the store answers a ping
+			s.feeds[n].unread = true
 			tok := ports.Tok{Gen: uint32(e.Stream)}
 			return append(events, ports.Event{Kind: ports.EventReply, Tok: tok, Reply: &ports.FeedReply{}})
 		}
@@ -159,7 +194,9 @@ func (s *state) perform(e *sm.Effect, events []ports.Event) []ports.Event {
 		})
 	case sm.EffectDeregister:
 		s.feeds[n].requests = append(s.feeds[n].requests, registration{id: e.Registration.FeedID, ends: true})
-	case sm.EffectMore, sm.EffectLearn, sm.EffectAnswer:
+	case sm.EffectMore:
+		s.feeds[n].unread = false
+	case sm.EffectLearn, sm.EffectAnswer:
 	case sm.EffectQuery, sm.EffectTell, sm.EffectForget, sm.EffectSafePoint, sm.EffectAdminister, sm.EffectOpen:
 		s.violate("unexpected effect of kind %d", e.Kind)
 	}
@@ -185,6 +222,7 @@ func (s *state) serve(i int) {
 func (s *state) receive(f *feed) {
 	e := f.events[0]
 	f.events = f.events[1:]
+	f.unread = true
 	s.post(ports.Event{Kind: ports.EventReply, Tok: ports.Tok{Gen: uint32(f.stream)}, Reply: s.message(e)})
 }
 
@@ -211,8 +249,8 @@ func (s *state) checkBatch(batch watch.Batch) {
 		got = append(got, fmt.Sprintf("%s=%s@%d-%d", c.Key, c.Value, c.StartTS, c.CommitTS))
 	}
 	switch {
-	case s.busy:
-		s.violate("a batch without a demand")
+	case len(s.disk.changes) > 0 && len(s.feeds) > 0:
+		s.violate("a feed is open while the application processes a backlog")
 	case batch.Through <= s.through || batch.Through > s.now:
 		s.violate("a batch through %d follows one through %d, at %d", batch.Through, s.through, s.now)
 	case !slices.Equal(got, want):

@@ -81,7 +81,11 @@ type feed struct {
 	stream                  sm.Stream
 	requests, registrations []registration
 	events                  []event
+	// unread is set from a message until the watch asks for the next.
+	unread bool
 }
+
+func (f *feed) canDeliver() bool { return len(f.events) > 0 && !f.unread }
 
 // cluster is the model of the stores and of PD.
 type cluster struct {
@@ -118,7 +122,9 @@ func newCluster(config *Config) cluster {
 	return c
 }
 
-func storeOf(region int) ports.StoreID { return ports.StoreID(1 + region%2) }
+const stores = 2
+
+func storeOf(region int) ports.StoreID { return ports.StoreID(1 + region%stores) }
 
 func (c *cluster) clone() cluster {
 	d := *c

@@ -36,11 +36,15 @@ type Config struct {
 	SlowCaller bool
 	// Room is the number of changes that the buffer holds, or 0 for any number.
 	Room int
+	// Spills makes a catch-up follow each full buffer. DiskErrors is how often a SlowCaller may fail to store or read it.
+	Spills     bool
+	DiskErrors int
 }
 
 // Configurations returns the configurations of `make explore`.
 func Configurations() []Config {
 	one, across := []Txn{{Keys: "b"}}, []Txn{{Keys: "bm"}}
+	quick := func(keys string) Txn { return Txn{Keys: keys, OnePhase: true} }
 	return []Config{
 		{Name: "watch of one region: calm", Txns: []Txn{{Keys: "b"}, {Keys: "b", OnePhase: true}}, Resolves: 2},
 		{Name: "watch of one region: late snapshot", Txns: one, Resolves: 2, LateSnapshots: true, EarlyResolves: true},
@@ -66,5 +70,21 @@ func Configurations() []Config {
 		{Name: "watch of two regions: calm", Bounds: "k", Txns: across, Resolves: 2},
 		{Name: "watch of two regions: break", Bounds: "k", Txns: across, Resolves: 1, Breaks: 1},
 		{Name: "watch of two regions: merge", Bounds: "k", Txns: across, Resolves: 1, Merges: 1},
+		{
+			Name: "watch that spills: disk error", Txns: []Txn{quick("c"), quick("b"), quick("b")},
+			Resolves: 2, Room: 1, SlowCaller: true, Spills: true, DiskErrors: 1,
+		},
+		{
+			Name: "watch that spills: break", Txns: []Txn{quick("c"), quick("b"), {Keys: "b"}},
+			Resolves: 2, Room: 1, Spills: true, Breaks: 1,
+		},
+		{
+			Name: "watch that spills: large commit", Txns: []Txn{quick("c"), quick("b"), quick("bc")},
+			Resolves: 2, Room: 1, Spills: true, GCs: 1,
+		},
+		{
+			Name: "watch that spills: slow disk", Txns: []Txn{quick("c"), quick("b"), quick("b")},
+			Resolves: 1, Room: 1, SlowCaller: true, Spills: true, Stalls: 1,
+		},
 	}
 }

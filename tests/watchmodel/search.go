@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tikvx/tikvx/core/watch"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -23,6 +24,7 @@ const (
 	stepBreak
 	stepGC
 	stepStall
+	stepDiskError
 )
 
 // step is a step of the feed, request or transaction i. j is the registration of a stepScan.
@@ -34,6 +36,7 @@ type step struct {
 func (s step) String() string {
 	names := [...]string{
 		"receive", "serve", "request", "scan", "demand", "txn", "resolve", "split", "merge", "break", "gc", "stall",
+		"disk error",
 	}
 	return fmt.Sprintf("%s %d", names[s.kind], s.i)
 }
@@ -42,7 +45,7 @@ func (s step) String() string {
 func (s *state) work() (steps []step) {
 	for i := range s.feeds {
 		f := &s.feeds[i]
-		if len(f.events) > 0 {
+		if f.canDeliver() {
 			steps = append(steps, step{stepReceive, i, 0})
 		}
 		if len(f.requests) > 0 {
@@ -85,6 +88,9 @@ func (s *state) options() (steps []step) {
 	if s.stalls < c.Stalls && len(s.feeds) > 0 {
 		steps = append(steps, step{kind: stepStall})
 	}
+	if s.disk.pending != watch.Yield && s.disk.errors < c.DiskErrors {
+		steps = append(steps, step{kind: stepDiskError})
+	}
 	if s.splits < len(c.SplitAt) {
 		steps = append(steps, step{kind: stepSplit})
 	}
@@ -107,9 +113,8 @@ func (s *state) apply(st step) {
 		s.takeRequest(&s.feeds[st.i])
 	case stepScan:
 		s.scan(&s.feeds[st.i], &s.feeds[st.i].registrations[st.j])
-	case stepDemand:
-		s.busy = false
-		s.post(demand())
+	case stepDemand, stepDiskError:
+		s.post(s.demand(st.kind == stepDiskError))
 	case stepTxn:
 		s.advance(st.i)
 	case stepResolve:
@@ -135,7 +140,7 @@ func (s *state) stall() {
 	s.stalls++
 	s.resolve(true)
 	for n := 0; n < len(s.feeds); n++ {
-		for n < len(s.feeds) && len(s.feeds[n].events) > 0 {
+		for n < len(s.feeds) && s.feeds[n].canDeliver() {
 			s.receive(&s.feeds[n])
 		}
 	}

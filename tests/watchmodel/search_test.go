@@ -60,6 +60,7 @@ func TestEveryChangeComesOnceAndInOrder(t *testing.T) {
 			Merges:  count("merges", 3), Breaks: count("breaks", 3), GCs: count("gcs", 4) / 4,
 			Resolves: count("resolves", 20), EarlyResolves: count("early", 1) == 1, LateSnapshots: count("late", 1) == 1,
 			SlowCaller: count("slow", 1) == 1, Room: count("room", 8), Stalls: count("stalls", 8),
+			Spills: count("spills", 1) == 1, DiskErrors: count("disk errors", 1),
 		}
 		c.Txns[0].Early = count("early commit", 1) == 1 && !c.Txns[0].OnePhase
 		require.Empty(t, Walk(c, func(n int) int { return rapid.IntRange(0, n-1).Draw(t, "step") }))
