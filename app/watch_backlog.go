@@ -1,0 +1,155 @@
+package app
+
+import (
+	"encoding/binary"
+	"errors"
+	"io"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/tikvx/tikvx/app/internal/pairsort"
+	"github.com/tikvx/tikvx/core/watch"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// SortOnDisk lets a watch sort a large backlog in a temporary file, so that it reads any backlog with a few scans of
+// each region. dir is the file's directory, or "" for [os.TempDir]. The watch yields the same changes in the same order.
+//
+// A watch sorts only if it has yielded a full [WatchBuffer], and is still 30 seconds behind. It then writes all changes
+// up to the present to the file, which is not encrypted. Meanwhile it yields nothing, reports a stall if that takes
+// long, and can take twice its buffer and one message from each store. It closes its feeds before it yields the
+// changes. If the file cannot be written, the watch logs a warning, and does without sorting for five minutes.
+func SortOnDisk(dir string) WatchOption { return sortOnDisk(dir) }
+
+type sortOnDisk string
+
+func (o sortOnDisk) applyWatch(s *watchSettings) { s.Spills, s.tempDir = true, string(o) }
+
+// SortOnDisk returns an option like [SortOnDisk], with another lag than 30 seconds and another logger than the client's.
+func (Access) SortOnDisk(dir string, lag time.Duration, logger *slog.Logger) WatchOption {
+	return tunedSort{sortOnDisk(dir), lag, logger}
+}
+
+type tunedSort struct {
+	dir    sortOnDisk
+	lag    time.Duration
+	logger *slog.Logger
+}
+
+func (o tunedSort) applyWatch(s *watchSettings) {
+	o.dir.applyWatch(s)
+	s.SpillLag, s.sortLogger = o.lag, o.logger
+}
+
+// sortBacklog performs a [watch.Spill] or a [watch.Read].
+func (w *watcher) sortBacklog(batch watch.Batch) (d watch.Demand) {
+	b := &w.backlog
+	var err error
+	if batch.Action == watch.Read {
+		d.Sorted, d.Last, err = b.read(batch.Through)
+	} else {
+		if !b.isUsed && b.logger != nil {
+			b.logger.InfoContext(w.ctx, "a watch sorts its backlog on disk", "watch", w.id, "after", batch.Through.Time())
+		}
+		err = b.add(batch.Changes)
+	}
+	d.Failed = err != nil
+	if d.Failed || d.Last {
+		b.discard()
+	}
+	if d.Failed && b.logger != nil {
+		b.logger.WarnContext(w.ctx, "the backlog cannot be sorted; TiKV will resend it each time the buffer fills",
+			"watch", w.id, "error", err)
+	}
+	return d
+}
+
+// backlog stores and sorts the changes of a watch's catch-up. A pair's key consists of the commit timestamp, the start
+// timestamp and the change's key. Its value consists of Previous and Value. Its Expires is the length of Previous, or
+// the complement of that for a delete.
+type backlog struct {
+	logger *slog.Logger
+	sorter pairsort.Sorter
+	isUsed bool
+	// sorted is set by the first read.
+	sorted *pairsort.Merger
+}
+
+const (
+	// timestampsLen is the length of the two timestamps in a pair's key.
+	timestampsLen = 16
+	// readsPerRun divides the sorter's memory into the size of one read.
+	readsPerRun = 16
+)
+
+func newBacklog(s *watchSettings) backlog {
+	runSize := min(s.Buffer/2, pairsort.DefaultRunSize) // the feeds wait while a run is written
+	return backlog{logger: s.sortLogger, sorter: pairsort.Sorter{Dir: s.tempDir, RunSize: runSize}}
+}
+
+// discard removes the changes, and their file.
+func (b *backlog) discard() {
+	b.sorter.Close()
+	*b = backlog{logger: b.logger, sorter: pairsort.Sorter{Dir: b.sorter.Dir, RunSize: b.sorter.RunSize}}
+}
+
+func (b *backlog) add(changes []Change) error {
+	b.isUsed = true
+	var p pairsort.Pair
+	for _, c := range changes {
+		p.Key = binary.BigEndian.AppendUint64(p.Key[:0], uint64(c.CommitTS))
+		p.Key = append(binary.BigEndian.AppendUint64(p.Key, uint64(c.StartTS)), c.Key...)
+		p.Value = append(append(p.Value[:0], c.Previous...), c.Value...)
+		p.Expires = int64(len(c.Previous))
+		if c.Deleted {
+			p.Expires = ^p.Expires
+		}
+		if err := b.sorter.Add(p); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// read returns the next changes up to a commit timestamp, and whether they are the last.
+func (b *backlog) read(through ports.Timestamp) (changes []Change, isLast bool, err error) {
+	if b.sorted == nil {
+		if b.sorted, err = b.sorter.Sorted(); err != nil {
+			return nil, false, err
+		}
+	}
+	for size := 0; size <= b.sorter.RunSize/readsPerRun; {
+		p, err := b.sorted.Next()
+		if errors.Is(err, io.EOF) {
+			return changes, true, nil
+		} else if err != nil {
+			return nil, false, err
+		}
+		c := changeOf(&p)
+		if c.CommitTS > through {
+			return changes, true, nil
+		}
+		changes = append(changes, c)
+		size += watch.SizeOf(&c)
+	}
+	return changes, false, nil
+}
+
+// changeOf copies a pair of a [backlog], in one allocation.
+func changeOf(p *pairsort.Pair) Change {
+	memory := slices.Clip(slices.Concat(p.Key[timestampsLen:], p.Value))
+	keyEnd := len(p.Key) - timestampsLen
+	previousEnd := keyEnd + int(max(p.Expires, ^p.Expires))
+	c := Change{
+		Key: memory[:keyEnd:keyEnd], Deleted: p.Expires < 0, CommitTS: ports.Timestamp(binary.BigEndian.Uint64(p.Key)),
+		StartTS: ports.Timestamp(binary.BigEndian.Uint64(p.Key[8:])),
+	}
+	if previousEnd > keyEnd {
+		c.Previous = memory[keyEnd:previousEnd:previousEnd]
+	}
+	if !c.Deleted {
+		c.Value = memory[previousEnd:]
+	}
+	return c
+}
