@@ -36,9 +36,9 @@ type Options struct {
 	// a gap, rather than blocking GC until the source's disks are full. MaxLag must be at least twice Every, and longer
 	// than a base's dump takes. 0 selects DefaultMaxLag, but does not shorten the barrier that an earlier run has left.
 	MaxLag time.Duration
-	// Buffer is the [app.WatchBuffer] of each watch, in bytes; the default is [app.DefaultWatchBuffer]. A backlog of one
-	// key, or one for which TempDir has no room, is read once for each full buffer. A commit that exceeds the buffer is
-	// found by comparing two snapshots of the whole range.
+	// Buffer is the [app.WatchBuffer] of each watch, in bytes; the default is [app.DefaultWatchBuffer]. A backlog for
+	// which TempDir has no room is read once for each full buffer. A commit that exceeds the buffer is found by comparing
+	// two snapshots of the whole range.
 	Buffer int
 	// Existing makes Run fail with [ErrNoBackup] instead of beginning a new backup, as on a bare mount point.
 	Existing bool

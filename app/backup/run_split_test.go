@@ -131,3 +131,30 @@ func TestBackupSplitsForNoOtherReason(t *testing.T) {
 		})
 	}
 }
+
+// Changes that a watch stores on disk must not pass for progress.
+func TestBackupSplitsTheRegionDuringACatchUp(t *testing.T) {
+	simulate(t, sim.Config{Splits: [][]byte{[]byte("user/z")}}, func(w *world) {
+		w.opts.Range, w.watchBuffer = app.PrefixRange([]byte("user/")), 256<<10
+		w.runOnce()
+		for i := range 10 {
+			w.write(data{fmt.Sprint("user/z", i): strings.Repeat("v", 50000)})
+		}
+		for i := range 100 {
+			w.write(data{fmt.Sprint("user/", i): strings.Repeat("v", 50000)})
+		}
+		w.skip(time.Minute)
+		s := w.start()
+		w.await(time.Minute, "sort", func(Progress) bool { return strings.Contains(w.logged(), "sorts its backlog") })
+		stop := w.writeRooms()
+		now := w.now()
+		w.await(time.Minute, "advance", func(p Progress) bool {
+			w.write(data{"user/z": "busy"})
+			return p.Position >= now
+		})
+		stop()
+		w.NoErr(s.stop())
+		require.Contains(w, w.logged(), "has split")
+		w.requireExact(0)
+	})
+}
