@@ -14,7 +14,8 @@ import (
 )
 
 // SortOnDisk lets a watch sort a large backlog in a temporary file, so that it reads any backlog with a few scans of
-// each region. dir is the file's directory, or "" for [os.TempDir]. The watch yields the same changes in the same order.
+// each region. dir is the file's directory, or "" for [os.TempDir]. The watch yields the same changes in the same
+// order.
 //
 // A watch sorts only if it has yielded a full [WatchBuffer], and is still 30 seconds behind. It then writes all changes
 // up to the present to the file, which is not encrypted. Meanwhile it yields nothing, reports a stall if that takes
@@ -26,7 +27,7 @@ type sortOnDisk string
 
 func (o sortOnDisk) applyWatch(s *watchSettings) { s.Spills, s.tempDir = true, string(o) }
 
-// SortOnDisk returns an option like [SortOnDisk], with another lag than 30 seconds and another logger than the client's.
+// SortOnDisk returns an option like [SortOnDisk], with its own lag in place of 30 seconds, and its own logger.
 func (Access) SortOnDisk(dir string, lag time.Duration, logger *slog.Logger) WatchOption {
 	return tunedSort{sortOnDisk(dir), lag, logger}
 }

@@ -47,7 +47,7 @@ type cluster struct {
 	// origin is PD's time in milliseconds at the instant began.
 	began  time.Time
 	origin int64
-	// digits is the text of keys and values. index maps a region's ID to its number, and first has each one's first commit.
+	// digits is the text of keys and values. index maps a region's ID to its number, and first has its first commit.
 	digits []byte
 	index  map[ports.RegionID]int
 	first  []int64
