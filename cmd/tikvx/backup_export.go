@@ -17,7 +17,8 @@ const backupExportHelp = `Write a dump of the data as it was at a point in time,
 
 "tikvx load --replace" restores that dump, and "tikvx backup restore" does both steps. The command needs no
 cluster. A relative time such as 2h counts back from the local clock. --prefix, --from and --to select a part
-of the backup's range. More than 32 MiB of changes are sorted in a file in TMPDIR.
+of the backup's range. TMPDIR needs space to sort the changes since the last full snapshot. They are
+uncompressed and unencrypted there, even if the backup is encrypted.
 
 The dump contains exactly the pairs that the cluster held at the dump's timestamp, or the export fails. A
 failed export lacks the dump's last line, so "tikvx load --replace" rejects it and changes nothing.

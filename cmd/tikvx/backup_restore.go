@@ -22,8 +22,9 @@ The command exports the data to a private file in TMPDIR. It shows the source an
 of the data, and how many keys it will add, change and delete. After you confirm, it loads the data as
 "tikvx load --replace" does. To finish an interrupted restore, run it again with the shown timestamp as --at.
 
-TMPDIR needs space for the export, which is about as large as one full snapshot in the backup. A restore from
-a bucket needs twice that, because it also downloads the snapshot. The command fails at once if there is less.
+TMPDIR needs space for the export, which is about as large as one full snapshot in the backup, and for the
+uncompressed changes since that snapshot. Both are unencrypted there, even if the backup is encrypted. A
+restore from a bucket also downloads the snapshot. The command checks the free space before it starts.
 
 --prefix, --from and --to select a part of the backup's range. A relative time such as 2h counts back from the
 local clock. --timeout applies to each batch, not to the whole command.`
