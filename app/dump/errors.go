@@ -139,7 +139,7 @@ func (e *LoadError) Error() string {
 func isDamage(err error) bool {
 	return errors.Is(err, errChanged) ||
 		errors.Is(err, ErrFormat) && !errors.Is(err, ErrIncomplete) && !errors.Is(err, app.ErrTooLarge) &&
-			!errors.Is(err, dumpfile.ErrTrailingBytes)
+			!errors.Is(err, dumpfile.ErrTrailingBytes) && !errors.Is(err, dumpfile.ErrTrailingText)
 }
 
 // Unwrap returns Err. After a partial load an [*app.Error] with the outcome Unknown precedes it, so that errors.As does

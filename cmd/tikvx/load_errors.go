@@ -76,7 +76,7 @@ func partialLoadHint(err error) string {
 	case errors.Is(err, dump.ErrChecksum):
 		return "to repair what a damaged dump wrote, load an intact copy with --replace; " +
 			"if you edited it on purpose, add --edited"
-	case errors.Is(err, dump.ErrFormat) && !errors.Is(err, tikvx.ErrTooLarge):
+	case errors.Is(err, dump.ErrFormat) && strings.Contains(err.Error(), "written keys and values may be wrong"):
 		return "to repair what the damaged input wrote, load an intact copy with --replace"
 	case errors.Is(err, tikvx.ErrUnavailable), errors.Is(err, context.Canceled), errors.Is(err, tikvx.ErrConflict):
 		return repeatHint

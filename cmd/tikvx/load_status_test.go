@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -30,6 +31,7 @@ func TestAdviceAfterPartialLoadCanSucceed(t *testing.T) {
 	for advice, cause := range map[string]error{
 		`values may be wrong \(.*intact copy with --replace`: &dump.FormatError{Err: dump.ErrChecksum},
 		`on purpose, add --edited\)$`:                        &dump.FormatError{Err: dump.ErrChecksum},
+		`may be wrong \(.*damaged input wrote`:               &dump.FormatError{Err: errors.New("no JSON")},
 		`were written \(.*load a complete dump`:              &dump.FormatError{Err: dump.ErrIncomplete},
 		`max-key-size.*\(.*remove the cause`:                 &tikvx.Error{Code: tikvx.ErrTooLarge, Op: "commit"},
 		`--overwrite.*\(.*remove the cause`:                  &dump.NotEmptyError{},

@@ -2,7 +2,9 @@ package main
 
 import (
 	"bufio"
+	"compress/gzip"
 	"context"
+	"errors"
 	"io"
 	"os"
 	"path/filepath"
@@ -92,6 +94,34 @@ func TestErrorOfATruncatedOrEditedDumpNamesItsRemedy(t *testing.T) {
 		require.Contains(t, stderr, remedy)
 	}
 	u.expectWithInput(edited, "loaded 1 key\n", "load", "--overwrite", "--edited")
+}
+
+func TestPipedDumpThatOtherBytesFollowIsNotCalledDamaged(t *testing.T) {
+	t.Parallel()
+	from := cli{t: t, pd: cluster(t, sim.Config{})}
+	rows := "key,value\n"
+	for key := 'a'; key <= 'z'; key++ {
+		rows += string(key) + "," + strings.Repeat("v", 64<<10) + "\n"
+	}
+	from.expectWithInput(rows, "loaded 26 keys\n", "load")
+	_, whole, _ := call(t, "dump", "--pd", from.pd)
+	var packed strings.Builder
+	zip := gzip.NewWriter(&packed)
+	_, err := io.WriteString(zip, whole)
+	require.NoError(t, errors.Join(err, zip.Close()))
+	for name, input := range map[string]string{
+		"a newline after gzip": packed.String() + "\n", "a second dump": packed.String() + packed.String(),
+		"a line of a log": whole + "done\n", "padding": whole + "\x00\x00",
+	} {
+		to := cluster(t, sim.Config{})
+		// With one writer, the first pairs are written before the end of the input is read.
+		status, _, stderr := callWith(t, input, "load", "--parallel", "1", "--pd", to)
+		require.Equal(t, statusUnknown, status, name)
+		require.Contains(t, stderr, "remove the cause, and then load again", name)
+		require.NotContains(t, stderr, "may be wrong", name)
+		status, _, stderr = callWith(t, whole, "load", "--pd", to)
+		require.Zero(t, status, stderr)
+	}
 }
 
 func TestMaxPairAppliesToADumpOnlyIfGiven(t *testing.T) {

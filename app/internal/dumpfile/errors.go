@@ -17,6 +17,9 @@ var (
 var ErrTrailingBytes = errscope.New("the dump is complete, but other bytes follow its compressed data; " +
 	"remove them, or decompress it with gzip -dc")
 
+// ErrTrailingText means that the last line of a dump was read and verified, but the text continues.
+var ErrTrailingText = errscope.New("text follows the last line of the dump; load each dump by itself")
+
 // LineError is a defect of the input in a line, or in the whole input if Line is 0.
 type LineError struct {
 	Line int

@@ -208,8 +208,8 @@ func (s *jsonSource) readOther() (p Pair, _ error) {
 // checkEnd returns io.EOF if nothing follows the last line.
 func (s *jsonSource) checkEnd() error {
 	err := s.skipBlank()
-	if err == nil {
-		return lineError(s.line, "text follows the last line of the dump; load each dump by itself")
+	if err == nil || errors.As(err, new(*textfile.Error)) {
+		return &LineError{Line: s.line, Err: ErrTrailingText}
 	}
 	if errors.As(err, new(noMemberError)) {
 		return &LineError{Err: ErrTrailingBytes}
