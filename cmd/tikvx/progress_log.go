@@ -22,19 +22,19 @@ func (s *streams) startProgressLog(state string) *progressLog {
 	l := &progressLog{stopped: make(chan struct{})}
 	l.set(state)
 	if !isTerminal(s.stderr) {
-		l.printer.Go(func() { l.print(s) })
+		l.printer.Go(func() { l.print(s, time.Tick(progressLogInterval)) })
 	}
 	return l
 }
 
-func (l *progressLog) print(s *streams) {
-	for tick := time.Tick(progressLogInterval); ; {
+func (l *progressLog) print(s *streams, tick <-chan time.Time) {
+	for {
 		select {
 		case <-l.stopped:
 			return
 		case <-tick:
 			if state := *l.state.Load(); state != "" {
-				s.note("%s", state)
+				s.noteInPassing("%s", state)
 			}
 		}
 	}

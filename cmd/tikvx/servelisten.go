@@ -132,7 +132,7 @@ func (h noteHandler) Handle(_ context.Context, r slog.Record) error {
 		text += ": " + a.Value.String()
 		return true
 	})
-	h.streams.note("%s", text)
+	h.streams.noteInPassing("%s", text)
 	return nil
 }
 

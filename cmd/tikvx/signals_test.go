@@ -6,6 +6,7 @@ import (
 	"bufio"
 	"context"
 	"io"
+	"log/slog"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -108,6 +109,32 @@ func TestSignalThatIsCaughtAtTheEndIsNotLost(t *testing.T) {
 	ctx, stop := cancelOnSignal(t.Context(), signals, func() { signals <- os.Interrupt })
 	stop()
 	require.Equal(t, interruption{os.Interrupt}, context.Cause(ctx))
+}
+
+// Only a write to the process's own standard error raises SIGPIPE, so a child process prints the notes.
+func TestNotesOfALoadOutliveTheirReader(t *testing.T) {
+	const childVariable = "TIKVX_TEST_NO_READER"
+	t.Parallel()
+	if os.Getenv(childVariable) != "" {
+		s := &streams{stderr: os.Stderr}
+		ticks := make(chan time.Time)
+		log := &progressLog{stopped: make(chan struct{})}
+		log.set("writing")
+		log.printer.Go(func() { log.print(s, ticks) })
+		ticks <- time.Time{}
+		log.stop()
+		slog.New(noteHandler{streams: s}).Warn("writing may be much slower")
+		return
+	}
+	r, w, err := os.Pipe()
+	require.NoError(t, err)
+	defer w.Close()
+	require.NoError(t, r.Close())
+	self, err := os.Executable()
+	require.NoError(t, err)
+	child := exec.CommandContext(t.Context(), self, "-test.run=^"+t.Name()+"$")
+	child.Env, child.Stderr = append(os.Environ(), childVariable+"=1"), w
+	require.NoError(t, child.Run())
 }
 
 // A script starts its background commands with SIGINT ignored.

@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/signal"
 	"strings"
+	"syscall"
 
 	"golang.org/x/term"
 
@@ -24,6 +26,17 @@ type streams struct {
 // note prints a one-line message to standard error, with control characters escaped.
 func (s *streams) note(format string, args ...any) {
 	_, _ = io.WriteString(s.stderr, "tikvx: "+oneLine(fmt.Sprintf(format, args...))+"\n")
+}
+
+// noteInPassing is note for a message that must not end the command's work. If the reader of standard error has gone,
+// as after a lost SSH connection, the message is dropped, and the process does not die of SIGPIPE.
+func (s *streams) noteInPassing(format string, args ...any) {
+	if _, isFile := unredacted(s.stderr).(*os.File); isFile {
+		brokenPipe := make(chan os.Signal, 1)
+		signal.Notify(brokenPipe, syscall.SIGPIPE)
+		defer signal.Stop(brokenPipe)
+	}
+	s.note(format, args...)
 }
 
 // oneLine joins the lines of a message and escapes its unprintable characters.
