@@ -79,7 +79,7 @@ func (h *Hold) Release(ctx context.Context) (err error) {
 	c.gcHolds.machine.Learn(&gc.Leave{ID: h.id, TS: h.ts, Awaited: true})
 	c.driver.Nap(ctx, waiter, deadline)
 	if v, decided := c.gcHolds.verdictOf(h); !decided {
-		return c.nameDefaultTimeout(ctx, holdError(ctx, op, &v))
+		return c.undecidedHoldError(ctx, op, &v)
 	}
 	return nil
 }
@@ -116,8 +116,18 @@ func (h *Hold) acquire(ctx context.Context, op string, deadline ports.Instant) e
 	}
 	if !decided {
 		h.releaseAsync()
+		return c.undecidedHoldError(ctx, op, &v)
 	}
 	return c.nameDefaultTimeout(ctx, holdError(ctx, op, &v))
+}
+
+// undecidedHoldError returns the error of a call whose wait has ended without a verdict. Close can end that wait before
+// it cancels the barrier machine.
+func (c *Client) undecidedHoldError(ctx context.Context, op string, v *gc.Verdict) error {
+	if c.closed.Load() {
+		return newError(op, ErrClosed, "", "")
+	}
+	return c.nameDefaultTimeout(ctx, holdError(ctx, op, v))
 }
 
 // acquireAsync registers the hold without waiting for the GC barrier.

@@ -1,6 +1,7 @@
 package app
 
 import (
+	"context"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -43,4 +44,41 @@ func TestHoldReleasedDuringAcquireStopsRequests(t *testing.T) {
 		time.Sleep(time.Hour)
 		require.Equal(t, requests, pd.requests.Load())
 	})
+}
+
+// slowBarrierCancel blocks the barrier machine at its cancellation until the channel is closed.
+type slowBarrierCancel chan struct{}
+
+// Visit implements [sm.Visitor].
+func (resume slowBarrierCancel) Visit(machine, _ string, kind ports.EventKind) {
+	if machine == "gc.Barrier" && kind == ports.EventCancel {
+		<-resume
+	}
+}
+
+// Close can wake a call before the barrier machine has given that call a verdict.
+func TestCloseEndsTheWaitsOfAHoldWithErrClosed(t *testing.T) {
+	for name, wait := range map[string]func(context.Context, *Hold) error{
+		"hold": func(ctx context.Context, h *Hold) error { return h.acquire(ctx, "hold", h.client.deadline(ctx)) },
+		"release": func(ctx context.Context, h *Hold) error {
+			h.acquireAsync()
+			return h.Release(ctx)
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			pd, resume := &timeoutPD{cluster: newCluster(t)}, make(slowBarrierCancel)
+			p := pd.ports()
+			p.Placement = pd
+			db, err := New(p, WithVisitor(resume))
+			require.NoError(t, err)
+			result := make(chan error, 1)
+			go func() {
+				defer close(resume)
+				result <- wait(t.Context(), &Hold{client: db, ts: 1})
+			}()
+			synctest.Wait()
+			require.NoError(t, db.Close(t.Context()))
+			require.ErrorIs(t, <-result, ErrClosed, name)
+		})
+	}
 }
