@@ -5,10 +5,12 @@ import (
 	"context"
 	"iter"
 	"slices"
+	"sync/atomic"
 
 	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/ports"
 )
 
 // FreezeWrites returns a reader for a loop that makes several calls, and must not see the writes of its own body. If r
@@ -55,6 +57,15 @@ func (Access) Conflict(r Reader, op string, key []byte, text string) *Error {
 	return e
 }
 
+// WeakSnapshot returns the snapshot with [ReadCommitted] that a reader from [Access.FreezeWrites] has last scanned. If
+// there is none, it returns the reader.
+func (Access) WeakSnapshot(frozen Reader) Reader {
+	if f, ok := frozen.(*frozenReader); ok && f.weak.Load() != nil {
+		return f.weak.Load()
+	}
+	return frozen
+}
+
 // txnOf returns the transaction that r is, or that r has last scanned if it is a frozenReader, or else nil.
 func txnOf(r Reader) *Txn {
 	if f, ok := r.(*frozenReader); ok {
@@ -71,20 +82,29 @@ func txnOf(r Reader) *Txn {
 // frozenReader therefore uses only those methods of the transaction that may be called outside the guard.
 type frozenReader struct {
 	Reader
-	// txn is the transaction of the latest scan, or nil. options are its read settings at that scan.
+	// txn is the first transaction that the latest scan has reached, or nil. options are its read settings at that scan.
 	txn     *Txn
 	options readSettings
 	// writes are the writes of writer at its first scan, and latest are those at its latest scan.
 	writer         *Txn
 	writes, latest buffer.View
+	// weak is the snapshot of the latest scan, if it has ReadCommitted. A reader may scan several snapshots concurrently.
+	weak atomic.Pointer[Snapshot]
 }
 
 func (f *frozenReader) applyScan(s *scanSettings) { s.frozen = f }
 
+// noteSnapshot is called when a scan of s begins. f may be nil.
+func (f *frozenReader) noteSnapshot(s *Snapshot) {
+	if f != nil && s.options.isolation == ports.IsolationRC {
+		f.weak.Store(s)
+	}
+}
+
 // writesOf returns the writes that a scan of t merges. f may be nil. The caller has entered the guard, and may call
 // buffer.View.
 func (f *frozenReader) writesOf(t *Txn) buffer.View {
-	if f == nil {
+	if f == nil || f.txn != nil && f.txn != t {
 		return t.buffer.View()
 	}
 	f.txn, f.options, f.latest = t, t.snapshot.options, t.buffer.View()
@@ -98,6 +118,7 @@ func (f *frozenReader) writesOf(t *Txn) buffer.View {
 func (f *frozenReader) Scan(ctx context.Context, opts ...ScanOption) iter.Seq2[KV, error] {
 	return func(yield func(KV, error) bool) {
 		f.txn = nil // the wrapped reader may have moved on to a snapshot
+		f.weak.Store(nil)
 		f.Reader.Scan(ctx, append(slices.Clip(opts), f)...)(yield)
 	}
 }

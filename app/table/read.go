@@ -227,6 +227,7 @@ func (t *Table[R]) page(ctx context.Context, p *pager, q Query) (rows []row[R], 
 	}
 	rows = make([]row[R], 0, len(found))
 	seen := map[string]entrySet{} // the records with several entries, whose keys are computed once
+	var earlier []app.KV          // the first entries of the records that belong to earlier pages
 	for _, kv := range found {
 		stored := kv
 		if t.isSecondary(ix) {
@@ -242,11 +243,39 @@ func (t *Table[R]) page(ctx context.Context, p *pager, q Query) (rows []row[R], 
 		if len(entries) > 1 {
 			seen[string(kv.Value)] = entries
 		}
-		if !slices.ContainsFunc(entries, func(other []byte) bool { return q.precedes(other, kv.Key) }) {
+		if first := q.firstOf(kv.Key, entries); bytes.Equal(first, kv.Key) {
 			rows = append(rows, row[R]{record: record, key: kv.Key, stored: stored})
+		} else {
+			earlier = append(earlier, app.KV{Key: first, Value: stored.Key})
 		}
 	}
+	if err := t.checkEarlier(ctx, p.source, ix, earlier); err != nil {
+		return nil, "", err
+	}
 	return rows, next, nil
+}
+
+// checkEarlier fails if a page has omitted a record for the sake of an earlier entry that r does not see. Such an entry
+// belongs to a newer version that the transaction has locked, and no page would return the record.
+func (t *Table[R]) checkEarlier(ctx context.Context, r app.Reader, ix Index[R], entries []app.KV) error {
+	superseded, err := app.Access{}.Superseded(ctx, r, t.targets(entries...))
+	if err != nil || len(superseded) == 0 {
+		return err
+	}
+	keys := make([][]byte, len(entries))
+	for i, entry := range entries {
+		keys[i] = entry.Key
+	}
+	found, err := r.BatchGet(ctx, keys)
+	if err != nil {
+		return err
+	}
+	for _, entry := range entries {
+		if valueOf(superseded, entry.Value) != nil && !bytes.Equal(valueOf(found, entry.Key), entry.Value) {
+			return ix.moved(r, entry.Value)
+		}
+	}
+	return nil
 }
 
 // readTargets reads the records to which the pairs of a page lead, if they are entries.
@@ -260,6 +289,16 @@ func (t *Table[R]) readTargets(ctx context.Context, p *pager, ix Index[R], found
 		err = t.checkUnmoved(ctx, p.source, ix, keys, targets)
 	}
 	return targets, err
+}
+
+// firstOf returns the key that the query, without its cursor, reads first among a key of its range and some others.
+func (q Query) firstOf(first []byte, others [][]byte) []byte {
+	for _, other := range others {
+		if q.precedes(other, first) {
+			first = other
+		}
+	}
+	return first
 }
 
 // precedes reports whether the query, without its cursor, reads the key a before the key b.
@@ -350,8 +389,8 @@ func (t *Table[R]) follow(
 // of either, the two are from different timestamps, and the table may be intact.
 func (t *Table[R]) explainMismatch(ctx context.Context, p *pager, ix Index[R], entry app.KV) error {
 	if p.source == nil {
-		// Only a scan finds the transaction behind an application's reader. A pipelined transaction rejects scans, and has
-		// no locked versions.
+		// Only a scan finds the transaction or snapshot behind an application's reader. A pipelined transaction rejects
+		// scans, and has no locked versions.
 		p = newPager(p.reader)
 		var e *app.Error
 		_, err := collect(ctx, p.source, app.Within(app.SingleKey(entry.Key)))
@@ -365,7 +404,7 @@ func (t *Table[R]) explainMismatch(ctx context.Context, p *pager, ix Index[R], e
 	case len(superseded) > 0:
 		return ix.moved(p.source, superseded[0].Key)
 	}
-	return ix.mismatch(p.reader, entry.Key)
+	return ix.mismatch(app.Access{}.WeakSnapshot(p.source), entry.Key)
 }
 
 // target returns the record among pairs to which an entry leads, and the entries that this record should have. It

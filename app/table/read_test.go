@@ -126,7 +126,12 @@ func TestReadCommittedReportsNoCorruption(t *testing.T) {
 		w.do(put(withEmail, rec{ID: "1", Email: "y"}))
 		weak := w.snapshot().With(app.ReadCommitted())
 		_, _, err := withEmail.Page(w.ctx, weak, table.Query{Range: emails.Range(), Limit: 9})
-		for _, err := range []error{err, errorOf(withEmail.Get(w.ctx, weak, emails.Key("y"))), withEmail.Check(w.ctx, weak)} {
+		wrapped := &countingReader{Reader: weak}
+		_, _, wrappedErr := withEmail.Page(w.ctx, wrapped, table.Query{Range: emails.Range(), Limit: 9})
+		for _, err := range []error{
+			err, errorOf(withEmail.Get(w.ctx, weak, emails.Key("y"))), withEmail.Check(w.ctx, weak),
+			wrappedErr, errorOf(withEmail.Get(w.ctx, wrapped, emails.Key("y"))),
+		} {
 			require.ErrorIs(w, err, app.ErrMisuse)
 			require.NotErrorIs(w, err, table.ErrCorrupt)
 			require.ErrorContains(w, err, `("email") does not match the records in a ReadCommitted snapshot`)

@@ -198,3 +198,36 @@ func TestReaderGetsNoVersionThatALoopHasReplaced(t *testing.T) {
 		require.Contains(w, cache, string(ids.Key(all[loopSize-2].ID)), "the rest of the page comes from BatchGet")
 	})
 }
+
+// shadowedReader repeats each scan in a second transaction, as an application does to compare two clusters.
+type shadowedReader struct {
+	app.Reader
+	shadow app.Reader
+}
+
+func (r shadowedReader) Scan(ctx context.Context, opts ...app.ScanOption) iter.Seq2[app.KV, error] {
+	return func(yield func(app.KV, error) bool) {
+		r.Reader.Scan(ctx, opts...)(yield)
+		for range r.shadow.Scan(ctx, opts...) {
+		}
+	}
+}
+
+func TestScanHidesItsWritesIfItsReaderAlsoScansAnotherTransaction(t *testing.T) {
+	run(t, func(w world) {
+		all := loopRecords()
+		w.do(put(everyIndex, all...))
+		tx, shadow := w.begin(inOrder()), w.begin(inOrder())
+		var got []rec
+		for r, err := range everyIndex.Scan(w.ctx, shadowedReader{tx, shadow}, allCities) {
+			w.NoErr(err)
+			got = append(got, r)
+			if len(got) == 1 {
+				w.NoErr(put(everyIndex, movedTo("z", r), movedTo("z", all[loopSize-1]))(w.ctx, tx))
+			}
+		}
+		require.Equal(w, all, got)
+		w.NoErr(tx.Rollback(w.ctx))
+		w.NoErr(shadow.Rollback(w.ctx))
+	})
+}

@@ -289,6 +289,48 @@ func TestScanAfterAWriteOverANewerLockedVersion(t *testing.T) {
 	}
 }
 
+// The transaction locks a newer version of a record, and may write it. If that version has a new first tag, the index
+// at the read timestamp lacks the only entry at which a loop would return the record.
+func TestScanOmitsNoRecordThatWasLockedBeforeIt(t *testing.T) {
+	run(t, func(w world) {
+		w.do(put(everyIndex, loopRecords()...))
+		for _, c := range []struct {
+			i      int
+			tag    string
+			writes bool
+			want   error
+		}{
+			{3, "a", false, app.ErrConflict},
+			{3, "z", false, nil},
+			{loopSize - 1, "a", true, app.ErrConflict},
+			{127, "z", true, nil}, // its tags are on two pages,
+		} {
+			newer := loopRecord("m", c.i)
+			w.do(put(everyIndex, newer))
+			tx := w.begin(func(ctx context.Context, tx *app.Txn) error {
+				return errorOf(everyIndex.Get(ctx, tx, ids.Key("m000")))
+			}, app.Pessimistic())
+			newer.City += " " + c.tag
+			w.lockNewer(w.ctx, tx, 1, newer.ID, put(everyIndex, newer))
+			if c.writes {
+				newer.N++
+				w.NoErr(put(everyIndex, newer)(w.ctx, tx))
+			}
+			var got []rec
+			var err error
+			for r, failure := range everyIndex.Scan(w.ctx, tx, table.Query{Range: tags.Range()}) {
+				got, err = append(got, r), failure
+			}
+			require.ErrorIs(w, err, c.want, "%+v", c)
+			if c.want == nil {
+				require.Len(w, got, loopSize)
+				require.Contains(w, got, newer)
+			}
+			w.NoErr(tx.Rollback(w.ctx))
+		}
+	})
+}
+
 func TestLockedRecordThatLacksItsEntryIsCorrupt(t *testing.T) {
 	run(t, func(w world) {
 		r := loopRecord("m", 0)
