@@ -51,9 +51,8 @@ func (m *exportMonitor) attach(opts backup.ExportOptions) backup.ExportOptions {
 	return opts
 }
 
-// checkRoom fails if TMPDIR is plainly too small. It leaves out what the sizes of the files cannot predict: the sorted
-// changes, and the export of a part of the range. If the export would fit after deletions in the segments, it only
-// warns.
+// checkRoom fails if TMPDIR is plainly too small. It only warns about what the sizes of the files do not prove: the
+// sorted changes, and an export that deletions may have made smaller. It leaves both out for a part of the range.
 func (m *exportMonitor) checkRoom(free int64) error {
 	var needed int64
 	if m.isCopy {
@@ -67,16 +66,34 @@ func (m *exportMonitor) checkRoom(free int64) error {
 		}
 		needed += m.plan.DumpBytes
 	}
-	if needed <= free {
+	sorted := m.sortedBytes()
+	if needed+sorted <= free {
 		return nil
+	}
+	size := formatFileSize(needed + sorted)
+	if sorted > 0 {
+		size += fmt.Sprintf(", including an estimated %s to sort the changes", formatFileSize(sorted))
 	}
 	err := fmt.Errorf("the temporary files need about %s, but %s has only %s free; %s",
-		formatFileSize(needed), os.TempDir(), formatFileSize(free), remedy)
-	if fitsDownload && m.plan.SegmentBytes > 0 {
+		size, os.TempDir(), formatFileSize(free), remedy)
+	switch {
+	case needed <= free:
+		m.t.note("warning: %v", err)
+	case fitsDownload && m.plan.SegmentBytes > 0:
 		m.t.note("warning: unless many keys were deleted since the full snapshot, %v", err)
-		return nil
+	default:
+		return err
 	}
-	return err
+	return nil
+}
+
+// sortedBytes estimates the changes that are sorted in TMPDIR. It assumes that the segments compress them by half.
+func (m *exportMonitor) sortedBytes() int64 {
+	const sortedInMemory = 32 << 20
+	if size := 2 * m.plan.SegmentBytes; size > sortedInMemory && !m.plan.Partial {
+		return size
+	}
+	return 0
 }
 
 func (m *exportMonitor) show(p backup.ExportProgress) {

@@ -41,6 +41,22 @@ func TestBackupRestoreTriesASmallTMPDIRIfKeysMayHaveBeenDeleted(t *testing.T) {
 	require.Regexp(t, "warning: .*set TMPDIR", stderr.String())
 }
 
+func TestBackupExportWarnsIfTheChangesMayNotFit(t *testing.T) {
+	const gib = 1 << 30
+	var stderr strings.Builder
+	m := exportMonitor{t: &target{}, isCopy: true, isOutputTemporary: true}
+	m.t.stderr, m.plan = &stderr, backup.ExportPlan{DumpBytes: gib, SegmentBytes: gib}
+	require.NoError(t, m.checkRoom(4*gib))
+	require.ErrorContains(t, m.checkRoom(gib-1), "need about 4.0 GiB")
+	m.plan.Partial = true
+	require.NoError(t, m.checkRoom(gib))
+	require.Empty(t, stderr.String())
+
+	m.plan.Partial = false
+	require.NoError(t, m.checkRoom(3*gib))
+	require.Contains(t, stderr.String(), "warning: the temporary files need about 4.0 GiB, including an estimated 2.0 GiB")
+}
+
 func TestBackupExportMentionsAnIgnoredGap(t *testing.T) {
 	var stderr strings.Builder
 	m := exportMonitor{t: &target{}}
