@@ -62,9 +62,10 @@ const (
 	DefaultSpillLag = 30 * time.Second
 	// catchUpBackoff is the number of ticks without a catch-up after the caller has failed to store or read changes.
 	catchUpBackoff = 300
-	// heldTicks is how long a feed may stay unread before the watch closes it. It doubles with each timeout, so that the
-	// scans still end if the caller's disk is always slow.
+	// heldTicks is how long a feed may stay unread before the watch closes it. It is below the limits of silence.
 	heldTicks = 3
+	// maxLostScans is how often a span may lose a registration whose changes were spilled, before the catch-up ends.
+	maxLostScans = 3
 )
 
 func (c *catchUp) active() bool { return c.state == catchUpSpilling || c.state == catchUpReading }
@@ -95,11 +96,23 @@ func (w *Watch) onPresentFetched(now ports.Instant, present ports.Timestamp) {
 	}
 }
 
-// endCatchUpAt lowers the ceiling of a catch-up to the start_ts of a transaction that blocks the watch. The changes
-// before it would otherwise wait for the transaction's end.
-func (w *Watch) endCatchUpAt(startTS ports.Timestamp) {
-	if w.catchUp.state == catchUpSpilling && startTS > w.caller.through {
-		w.buffer.lowerCeiling(startTS + 1)
+// endCatchUpAt lowers the ceiling of a catch-up to a timestamp at which a lock holds the watch back. The changes before
+// it would otherwise wait for the lock's end.
+func (w *Watch) endCatchUpAt(resolved ports.Timestamp) {
+	if w.catchUp.state == catchUpSpilling && resolved > w.caller.through {
+		w.buffer.lowerCeiling(resolved + 1)
+	}
+}
+
+// noteLostScan records the end of s's registration. The next scan spills the same changes again, so a span whose scans
+// keep breaking off ends the catch-up before it fills the caller's disk.
+func (w *Watch) noteLostScan(s *span) {
+	if !s.hasSpilled {
+		return
+	}
+	s.lostScans++
+	if s.lostScans >= maxLostScans && w.spans.lowest() < w.buffer.ceiling {
+		w.buffer.lowerCeiling(w.spans.lowest() + 1)
 	}
 }
 
@@ -125,6 +138,7 @@ func (w *Watch) advanceCatchUp() {
 		return
 	}
 	w.caller.waiting = false
+	w.report.awaitsDisk = true
 }
 
 // onSpillResult handles the fields of a [Demand] during a catch-up.

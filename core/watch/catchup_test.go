@@ -104,10 +104,10 @@ func TestSpilledChangesAreNoProgress(t *testing.T) {
 
 func TestSlowDiskLeavesNoFeedUnread(t *testing.T) {
 	r := catchingUp(t)
-	for _, limit := range []int{heldTicks, 2 * heldTicks} {
+	for range 2 {
 		r.rows(1, committed("b=4", 30))
 		r.rows(1, committed("b=5", 40))
-		r.ticks(limit - 1)
+		r.ticks(heldTicks - 1)
 		require.Empty(t, r.effects())
 		r.ticks(1)
 		require.Equal(t, "cancel", r.effects())
@@ -118,6 +118,39 @@ func TestSlowDiskLeavesNoFeedUnread(t *testing.T) {
 		r.finish(Spill, Demand{})
 		require.Equal(t, "open 1; register 1 [a,q) from 19", r.effects())
 	}
+}
+
+func TestScansThatKeepBreakingOffEndACatchUp(t *testing.T) {
+	for name, interrupt := range map[string]func(*rig){
+		"region error":  func(r *rig) { r.regionError(1, ports.FaultNotLeader) },
+		"broken stream": func(r *rig) { r.breakFeed(1, ports.CauseConnection) },
+	} {
+		r := catchingUp(t)
+		for range 2 * maxLostScans { // an outage stores nothing twice
+			interrupt(r)
+			r.ticks(maxBackoff)
+		}
+		for range maxLostScans {
+			require.Empty(t, r.batches, name)
+			r.rows(1, committed("b=4", 30))
+			r.finish(Spill, Demand{})
+			interrupt(r)
+			r.ticks(maxBackoff)
+		}
+		r.ticks(reportTicks)
+		require.Equal(t, "its temporary file", r.waiting(), name)
+		require.Equal(t, ports.Timestamp(19), r.finish(Read, Demand{Last: true}).Through, name)
+		require.False(t, r.catchUp.active(), name)
+	}
+}
+
+func TestCatchUpDropsPrewritesThatExceedTheBuffer(t *testing.T) {
+	r := catchingUp(t)
+	r.rows(1, initialized, prewritten("b=1", 20), prewritten("c=1", 20), prewritten("d=1", 20))
+	require.Zero(t, r.Buffered())
+	r.rows(1, commit("b=", 20, 31))
+	r.resolve(1, 40)
+	require.Equal(t, ports.Timestamp(30), r.finish(Read, Demand{Last: true}).Through)
 }
 
 func TestFailedCatchUpIsRepeatedAfterABackoff(t *testing.T) {
@@ -137,20 +170,25 @@ func TestFailedCatchUpIsRepeatedAfterABackoff(t *testing.T) {
 	require.True(t, r.catchUp.active())
 }
 
-func TestRunningTransactionDoesNotHoldBackTheBacklogBeforeIt(t *testing.T) {
-	r := catchingUp(t)
+func TestLockDoesNotHoldBackTheBacklogBeforeIt(t *testing.T) {
 	lock := ports.Lock{Key: []byte("c"), Primary: []byte("c"), Kind: ports.KindPut, StartTS: 35, TTL: 1 << 40}
-	r.reply = func(q ports.Request) ports.Reply {
-		switch q.(type) {
-		case *ports.ScanLockRequest:
-			return &ports.ScanLockReply{Locks: []ports.Lock{lock}}
-		case *ports.CheckTxnStatusRequest:
-			return &ports.CheckTxnStatusReply{TTL: lock.TTL, Lock: &lock}
+	for name, found := range map[string]*ports.ScanLockReply{
+		"its transaction runs": {Locks: []ports.Lock{lock}},
+		"the search fails":     {Err: &ports.KeyError{Kind: ports.KeyAbort}},
+	} {
+		r := catchingUp(t)
+		r.reply = func(q ports.Request) ports.Reply {
+			switch q.(type) {
+			case *ports.ScanLockRequest:
+				return found
+			case *ports.CheckTxnStatusRequest:
+				return &ports.CheckTxnStatusReply{TTL: lock.TTL, Lock: &lock}
+			}
+			return nil
 		}
-		return nil
+		r.rows(1, committed("b=4", 30), committed("b=5", 40), prewritten("c=6", 35), initialized)
+		r.finish(Spill, Demand{})
+		r.ticks(3*stallTicks, func() { r.resolve(1, 35) })
+		require.Equal(t, ports.Timestamp(35), r.finish(Read, Demand{Last: true}).Through, name)
 	}
-	r.rows(1, committed("b=4", 30), committed("b=5", 40), prewritten("c=6", 35), initialized)
-	r.finish(Spill, Demand{})
-	r.ticks(3*stallTicks, func() { r.resolve(1, 35) })
-	require.Equal(t, ports.Timestamp(35), r.finish(Read, Demand{Last: true}).Through)
 }

@@ -26,6 +26,8 @@ type registration struct {
 	// dropped to save memory.
 	prewrites entries
 	dropped   bool
+	// hasSpilled is set if the registration has returned committed rows during a catch-up.
+	hasSpilled bool
 }
 
 // registrationID identifies a registration among those of all feeds.
@@ -120,6 +122,7 @@ func (w *Watch) forget(i int) {
 	if s.state == spanScanning {
 		w.feedOf(s.store).scans--
 	}
+	w.noteLostScan(s)
 	w.buffer.prewriteBytes -= s.prewrites.bytes
 	s.registration = registration{}
 	s.state = spanLocating

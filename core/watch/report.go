@@ -87,6 +87,8 @@ type report struct {
 	ended *Notice
 	// rawPrefixEnds counts the consecutive notices of the kind NoticeRawPrefix whose span held the next batch back.
 	rawPrefixEnds int
+	// awaitsDisk is set while the caller performs a [Spill] or a [Read].
+	awaitsDisk bool
 }
 
 const (
@@ -127,7 +129,7 @@ func (w *Watch) TakeReport(env *sm.Env, now ports.Instant) (p ports.WatchProgres
 	if !r.due && !w.Done() {
 		return p, nil, false
 	}
-	w.report = report{idle: r.idle, ended: r.ended, rawPrefixEnds: r.rawPrefixEnds}
+	w.report = report{idle: r.idle, ended: r.ended, rawPrefixEnds: r.rawPrefixEnds, awaitsDisk: r.awaitsDisk}
 	p = ports.WatchProgress{
 		Through: w.caller.through, Regions: w.registeredSpans(), Buffered: w.Buffered(), Changes: r.changes,
 		Registrations: r.registrations, Ended: w.Done(), Waiting: w.waitingFor(), NeededBuffer: r.neededBuffer,
@@ -148,7 +150,7 @@ func (w *Watch) waitingFor() string {
 		return ""
 	case w.state == watchSnapshot:
 		return "the end of its snapshot"
-	case !w.caller.waiting && w.catchUp.state == catchUpSpilling:
+	case w.report.awaitsDisk:
 		return "its temporary file"
 	case !w.caller.waiting:
 		return "the body of its loop"

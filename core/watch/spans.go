@@ -41,6 +41,8 @@ type progress struct {
 	// and scanning do not count. interrupted is set if a registration has ended since resolved last advanced.
 	idle        uint16
 	interrupted bool
+	// lostScans counts those of these registrations whose changes were spilled.
+	lostScans uint8
 }
 
 type spanState uint8
@@ -167,6 +169,7 @@ func (l *spanList) join(i int) {
 	s.progress = progress{
 		resolved: min(s.resolved, other.resolved), lockFree: min(s.lockFree, other.lockFree),
 		idle: max(s.idle, other.idle), interrupted: s.interrupted || other.interrupted,
+		lostScans: max(s.lostScans, other.lostScans),
 	}
 	*other = span{}
 	l.free = append(l.free, j)

@@ -175,6 +175,7 @@ func (w *Watch) onSearchState(out *sm.Effects) {
 	next := stall{backoff: searchBackoff, blocker: w.stall.blocker}
 	if result.failure.OrZero().Failed() {
 		w.notify(Notice{Kind: NoticeUnresolved, Failure: result.failure.OrZero()})
+		w.endCatchUpAt(w.spans.lowest())
 		w.stall = next
 		return
 	}

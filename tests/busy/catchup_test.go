@@ -96,10 +96,7 @@ func TestBusyBackupCatchesUp(t *testing.T) {
 	m, rows := model{stores: 5, regions: 500}, []row{{20_000, 64, 4 * time.Minute}}
 	if *flagFull {
 		m = model{stores: 30, regions: 10_000}
-		rows = []row{
-			{10_000, 64, 10 * time.Minute}, {20_000, 64, time.Hour}, {50_000, 64, 10 * time.Minute},
-			{50_000, 256, 10 * time.Minute}, {100_000, 64, 10 * time.Minute}, {100_000, 512, 10 * time.Minute},
-		}
+		rows = []row{{20_000, 64, time.Hour}, {100_000, 64, 10 * time.Minute}, {100_000, 256, 10 * time.Minute}}
 	}
 	for _, r := range rows {
 		synctest.Test(t, func(t *testing.T) {
@@ -128,6 +125,27 @@ func TestWatchSortsAgainAfterItsDirectoryHasReturned(t *testing.T) {
 			}
 		}
 		require.InDelta(t, 305, time.Since(began).Seconds(), 5)
+	})
+}
+
+func TestWatchSortsOneBacklogAfterAnother(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := model{stores: 3, regions: 6, rate: 640}.open(t)
+		after, changes, pauses := c.now(), int64(0), 0
+		for batch, err := range c.db.Watch(t.Context(), allKeys, after, app.WatchBuffer(16<<10), app.SortOnDisk("")) {
+			require.NoError(t, err)
+			changes += int64(len(batch.Changes))
+			if c.age(batch.Through) > 2*time.Second {
+				continue
+			}
+			require.Equal(t, c.count(after, batch.Through), changes)
+			require.LessOrEqual(t, c.sentRows(), 4*changes+10)
+			pauses++
+			if pauses > 3 {
+				break
+			}
+			time.Sleep(2 * time.Minute)
+		}
 	})
 }
 

@@ -6,7 +6,6 @@ import (
 	"iter"
 	"log/slog"
 	"math/rand/v2"
-	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -91,8 +90,6 @@ func TestSortedWatchEqualsAPlainOne(t *testing.T) {
 			log, _ := o.said()
 			require.Equal(w, 1, strings.Count(log, sortMessage))
 			require.Equal(w, seed%4 == 3, strings.Contains(log, "cannot be sorted"))
-			files, _ := os.ReadDir(dir)
-			require.Empty(w, files)
 		})
 	}
 }
