@@ -45,6 +45,9 @@ type Config struct {
 	// With a GCLife of up to nine minutes, the delay between the two safe points is shorter than the time for which
 	// clients cache safe points. PD then responds as if the GC worker published no safe point ([ports.SafePointSource]).
 	// GC is not a fault class, because a client that does not check safe points gets wrong results after GC.
+	//
+	// Until the first safe point is published, clients assume that GC spares transactions for five minutes, as real
+	// collectors do. With a shorter GCLife, let twice that life time pass before the first one-phase or async commit.
 	GCLife time.Duration
 	// TiKV85 makes the stores report the version 8.5.7 and behave like it, instead of like TiKV's master branch. The
 	// stores then detect no deadlock through a shared lock, report a missing lock only as a retryable text, ignore the

@@ -164,6 +164,35 @@ func TestCommitBeyondTheWatchBufferIsCompared(t *testing.T) {
 	})
 }
 
+func TestStopSavesTheCommitsAfterOneBeyondTheWatchBuffer(t *testing.T) {
+	simulate(t, sim.Config{}, func(w *world) {
+		w.opts.Range, w.watchBuffer = watchedKeys, 1<<10
+		s := w.start()
+		w.catchUp()
+		w.write(data{"b": strings.Repeat("v", 2<<10)})
+		last := w.write(data{"c": "1"})
+		w.NoErr(s.stop())
+		require.GreaterOrEqual(w, w.requireExact(0), last)
+		require.NotContains(w, w.logged(), "before it had caught up")
+	})
+}
+
+func TestStopJustAfterTheFirstBaseSavesALastSegment(t *testing.T) {
+	for _, delay := range []time.Duration{0, time.Millisecond} {
+		simulate(t, sim.Config{}, func(w *world) {
+			s := w.newService()
+			w.opts.OnProgress = func(p Progress) {
+				if p.Position != 0 {
+					time.AfterFunc(delay, s.terminate)
+				}
+			}
+			w.launch(s)
+			w.NoErr(s.wait())
+			require.NotContains(w, w.logged(), "before it had caught up")
+		})
+	}
+}
+
 func (w *world) gcState() app.GCState {
 	state, err := w.db.Admin().GCState(w.Context())
 	w.NoErr(err)
