@@ -35,7 +35,8 @@ func listedWarnings(t *testing.T) map[string]string {
 
 func TestManualListsEveryWarning(t *testing.T) {
 	var source string
-	for _, pattern := range []string{"*.go", "../internal/rangeread/*.go", "../../cmd/tikvx/backup*.go"} {
+	patterns := []string{"*.go", "../watch_backlog.go", "../internal/rangeread/*.go", "../../cmd/tikvx/backup*.go"}
+	for _, pattern := range patterns {
 		names, err := filepath.Glob(pattern)
 		require.NoError(t, err)
 		for _, name := range slices.DeleteFunc(names, func(name string) bool { return strings.HasSuffix(name, "_test.go") }) {
@@ -44,7 +45,7 @@ func TestManualListsEveryWarning(t *testing.T) {
 			source += string(text)
 		}
 	}
-	call := regexp.MustCompile(`\.(?:Warn\(|(?:WarnContext|Failed|Pending)\(ctx,)\s*(?:(\w+)|.(.*))`)
+	call := regexp.MustCompile(`\.(?:Warn\(|(?:WarnContext|Failed|Pending)\((?:w\.)?ctx,)\s*(?:(\w+)|.(.*))`)
 	calls, listed := call.FindAllStringSubmatch(source, -1), listedWarnings(t)
 	require.Greater(t, len(calls), 30)
 	for _, match := range calls {

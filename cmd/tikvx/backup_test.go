@@ -251,6 +251,9 @@ func TestBackupLogsWhatItsWatchesWaitFor(t *testing.T) {
 		hook.OnWatchProgress(t.Context(), tikvx.WatchProgress{Lag: 16 * time.Second, Waiting: waiting})
 	}
 	require.Regexp(t, `^[^\n]* level=WARN .* behind=16s waiting="a lock"\n$`, log.String())
+	hook.quietUntil = time.Time{}
+	hook.OnWatchProgress(t.Context(), tikvx.WatchProgress{NeededBuffer: 99 << 20})
+	require.Contains(t, log.String(), "needed_buffer_mib=100")
 }
 
 func TestBackupRejectsBadInput(t *testing.T) {
