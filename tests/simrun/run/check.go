@@ -81,9 +81,8 @@ func (r *simulation) finishedTxns() map[ports.Timestamp]bool {
 		gone[t.Name()] = true
 	}
 	once := counts[sim.FaultDuplicate]+counts[sim.FaultLateDuplicate] == 0
-	retries := &r.observer.retries
 	for _, t := range r.workload.Txns() {
-		if t.Outcome == check.Unknown && (retries.unverifiable[t.Start] || retries.outlastedGrace(t.Start)) {
+		if t.Outcome == check.Unknown && r.outageLeftLocks(t.Start) {
 			continue
 		}
 		if !gone[t.Task] && (once || t.Outcome == check.Committed && !r.observer.forcedTxns[t.Start]) {
@@ -91,6 +90,13 @@ func (r *simulation) finishedTxns() map[ports.Timestamp]bool {
 		}
 	}
 	return clean
+}
+
+// outageLeftLocks reports whether an outage has kept a client from learning a commit's outcome. The manual then lets
+// the locks expire. A stall excuses no client with fast commits, which goes on to resolve the locks for much longer.
+func (r *simulation) outageLeftLocks(start ports.Timestamp) bool {
+	retries := &r.observer.retries
+	return retries.unverifiable[start] || retries.outlastedGrace(start) || retries.stalled[start] && !r.usesFastCommits()
 }
 
 // lockHolder returns the start_ts of the transaction in txns that holds l, alone or shared. It returns 0 if none does.

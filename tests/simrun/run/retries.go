@@ -2,8 +2,10 @@ package run
 
 import (
 	"bytes"
+	"slices"
 	"time"
 
+	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -12,13 +14,20 @@ type retries struct {
 	// polls counts, for the first key of each prewrite, the responses that have reported another transaction's lock.
 	polls     map[lockID]int
 	mostPolls int
-	// primaries has the times of the first and the last request that commits each transaction's primary.
+	// primaries has the times of the first and the last request that commits each transaction's primary, until
+	// one succeeds.
 	primaries map[ports.Timestamp][2]ports.Instant
 	// foundNoLock maps a transaction to the time at which its repeated commit has found no lock on the primary. The commit
 	// then queries the GC safe point, even if no GC runs, to tell a rollback from a commit record that GC has removed.
 	foundNoLock map[ports.Timestamp]ports.Instant
 	// unverifiable holds the transactions during whose query PD was down. They may stay unknown and keep their locks.
 	unverifiable map[ports.Timestamp]bool
+	// failed maps a transaction to the last failed attempt to commit its primary, until a store responds to that commit.
+	// The attempt's header and request are no longer valid.
+	failed map[ports.Timestamp]sim.Attempt
+	// stalled holds the transactions that, graceTime after their first attempt to commit the primary, still waited for an
+	// attempt that then failed, or for a lookup in PD.
+	stalled map[ports.Timestamp]bool
 }
 
 const (
@@ -35,6 +44,7 @@ func newRetries() retries {
 	return retries{
 		polls: map[lockID]int{}, primaries: map[ports.Timestamp][2]ports.Instant{},
 		foundNoLock: map[ports.Timestamp]ports.Instant{}, unverifiable: map[ports.Timestamp]bool{},
+		failed: map[ports.Timestamp]sim.Attempt{}, stalled: map[ports.Timestamp]bool{},
 	}
 }
 
@@ -66,6 +76,50 @@ func (r *retries) onCommitFailed(q *ports.CommitRequest, err *ports.KeyError, at
 	}
 }
 
+// onAttemptFailed records a request that has ended with a region error, or without a response.
+func (r *retries) onAttemptFailed(a *sim.Attempt, now ports.Instant) {
+	q, ok := a.Request.(*ports.CommitRequest)
+	if !ok || !q.IsPrimary || a.Dropped() {
+		return
+	}
+	r.failed[q.StartTS] = *a
+	if r.pastGrace(q.StartTS, now) {
+		r.stalled[q.StartTS] = true
+	}
+}
+
+// onCommitAnswered records a response without a region error, which ends a stall. A client that has learned that its
+// primary is committed must commit the secondaries, however long that took.
+func (r *retries) onCommitAnswered(a *sim.Attempt, reply *ports.CommitReply) {
+	q, ok := a.Request.(*ports.CommitRequest)
+	if !ok || !q.IsPrimary || a.Dropped() {
+		return
+	}
+	delete(r.failed, q.StartTS)
+	delete(r.stalled, q.StartTS)
+	if reply.Err == nil {
+		delete(r.primaries, q.StartTS)
+	}
+}
+
+// beforeStep records the commits that have not given up, and whose client waits for a lookup until w's next event.
+func (r *retries) beforeStep(w *sim.World) {
+	for start, a := range r.failed {
+		switch {
+		case !r.pastGrace(start, w.Next()):
+		case a.Dropped():
+			delete(r.failed, start)
+		case awaitsLookup(w, a.Client):
+			r.stalled[start] = true
+		}
+	}
+}
+
+// awaitsLookup reports whether a client waits for PD to locate a region, or to return a store's address.
+func awaitsLookup(w *sim.World, c *sim.Client) bool {
+	return c.Locating() || slices.ContainsFunc(w.Stores(), func(s ports.Store) bool { return c.AwaitsAddress(s.ID) })
+}
+
 // onPDDown records that PD does not serve now, for the commits whose query of the safe point is in flight.
 func (r *retries) onPDDown(now ports.Instant) {
 	for start, asked := range r.foundNoLock {
@@ -81,6 +135,10 @@ func (r *retries) requestsPerKey() float64 { return float64(2 + min(r.mostPolls,
 // outlastedGrace reports whether an outage has kept a transaction from committing its primary for as long as the client
 // tries after the caller's deadline.
 func (r *retries) outlastedGrace(start ports.Timestamp) bool {
-	span := r.primaries[start]
-	return span[1].Sub(span[0]) >= graceTime
+	return r.pastGrace(start, r.primaries[start][1])
+}
+
+// pastGrace reports whether at is graceTime or more after a transaction's first attempt to commit its primary.
+func (r *retries) pastGrace(start ports.Timestamp, at ports.Instant) bool {
+	return at.Sub(r.primaries[start][0]) >= graceTime
 }

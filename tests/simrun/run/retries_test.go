@@ -1,6 +1,7 @@
 package run
 
 import (
+	"cmp"
 	"testing"
 	"time"
 
@@ -53,5 +54,63 @@ func TestOnlyAnOutageOfPDDuringItsQueryExcusesACommitsLocks(t *testing.T) {
 			require.Equal(t, c.excused, !r.finishedTxns()[start], c.name)
 			w.Close()
 		}
+	}
+}
+
+// commitSink is the operation of a commit, which finishes at the time end.
+type commitSink struct {
+	world *sim.World
+	end   ports.Instant
+}
+
+func (commitSink) Post(ports.Event)       {}
+func (s commitSink) Drops(ports.Tok) bool { return s.world.Now() >= s.end }
+
+// The first attempt to commit a primary fails. The commit may then wait for PD, which is silent.
+func TestOnlyAStallUntilTheEndOfTheGraceExcusesACommitsLocks(t *testing.T) {
+	const start, early, late, grace = 10, 4 * time.Second, 4500 * time.Millisecond, 5 * time.Second
+	const fastSeed = 17
+	key := []byte("k")
+	commit := &ports.CommitRequest{StartTS: start, Primary: key, Keys: [][]byte{key}, IsPrimary: true}
+	region, store := &ports.Query{Kind: ports.QueryRegion, Key: key}, &ports.Query{Kind: ports.QueryStore, Store: 1}
+	for _, c := range []struct {
+		name              string
+		seed              uint64
+		fails, givesUp    time.Duration
+		lookup            *ports.Query
+		answered, excused bool
+	}{
+		{name: "the attempt fails late", fails: late, excused: true},
+		{name: "it waits for a region", fails: early, lookup: region, excused: true},
+		{name: "it waits for an address", fails: early, lookup: store, excused: true},
+		{name: "it waits for nothing", fails: early},
+		{name: "it gives up before the attempt fails", fails: late, givesUp: early},
+		{name: "it gives up during the lookup", fails: time.Second, givesUp: early, lookup: region},
+		{name: "the primary commits after all", fails: late, lookup: region, answered: true},
+		{name: "the client has fast commits", seed: fastSeed, fails: late, lookup: region},
+	} {
+		w, err := sim.New(sim.Config{})
+		require.NoError(t, err)
+		r := &simulation{report: Report{Seed: c.seed}, world: w, observer: observe(w), workload: unknownCommit{start: start}}
+		retries, began, client := &r.observer.retries, w.Now(), w.Client("c")
+		sink := commitSink{w, began.Add(cmp.Or(c.givesUp, grace))}
+		attempt := &sim.Attempt{Client: client, Request: commit, Caller: sim.Caller{Sink: sink}}
+		retries.onCommitSubmitted(commit, began)
+		w.SilencePD(2 * grace)
+		w.After(began.Add(c.fails), func() {
+			retries.onAttemptFailed(attempt, w.Now())
+			if c.lookup != nil {
+				client.Ask(c.lookup, began.Add(2*grace), ports.Tok{}, sink)
+			}
+		})
+		w.After(sink.end.Add(-time.Millisecond), func() {
+			if c.answered {
+				retries.onCommitSubmitted(commit, w.Now())
+				retries.onCommitAnswered(attempt, &ports.CommitReply{})
+			}
+		})
+		r.runUntil(began.Add(2*grace), func() bool { return false })
+		require.Equal(t, c.excused, !r.finishedTxns()[start], c.name)
+		w.Close()
 	}
 }

@@ -369,6 +369,7 @@ func (r *simulation) runUntil(end ports.Instant, holds func() bool) bool {
 		if r.world.Next() >= end {
 			return false
 		}
+		r.observer.retries.beforeStep(r.world)
 		r.world.Step()
 		if r.world.PDStatus() != ports.CauseNone {
 			r.observer.retries.onPDDown(r.world.Now())

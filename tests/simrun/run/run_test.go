@@ -91,9 +91,9 @@ func TestTraceChangesNothing(t *testing.T) {
 
 // In the first seed, a stuck store drops four attempts of a rollback before Close. In the second, a region's peers
 // change while a call backs off from its busy leader. In the third, a final step dials a moved store's old address for
-// longer than its client's MaxCommitAge.
+// longer than its client's MaxCommitAge. In the fourth, an outage stalls the commit of a primary until it gives up.
 func TestSeedsOfLongRetries(t *testing.T) {
-	for _, seed := range fewer(1, 20270102072, 20270102242, 31500126) {
+	for _, seed := range fewer(1, 20270102072, 20270102242, 31500126, 51370284) {
 		require.Empty(t, run.Seed(seed, nil).Wrong, "seed %d", seed)
 	}
 }
