@@ -55,6 +55,7 @@ func (f *folder) collectInLanes(ctx context.Context, m *moment, segments []entry
 	for range cap(idle) {
 		maps.Copy(f.inexact, (<-idle).reader.inexact)
 	}
+	sorters[0].RunSize = m.changes[0].RunSize // it sorts the other segments alone
 	m.changes, m.added = sorters, count*linesPerSegment
 	return segments[count:], nil
 }
@@ -86,11 +87,15 @@ func (f *folder) readInLanes(ctx context.Context, segments []entry, idle chan *l
 		l := <-idle
 		l.reader.dir, l.moment.added = borrowedFile{file}, i*linesPerSegment
 		reading.Go(func() {
-			if l.reader.read(ctx, s, l.moment.addChanges) != nil {
-				hasFailed.Store(true)
-			}
-			_ = file.Close() // the file was only read
-			idle <- l
+			isIntact := false
+			defer func() {
+				if recover() != nil || !isIntact { // the serial read repeats a file's panic on the caller's goroutine
+					hasFailed.Store(true)
+				}
+				idle <- l
+			}()
+			defer file.Close()
+			isIntact = l.reader.read(ctx, s, l.moment.addChanges) == nil
 		})
 	}
 	reading.Wait()

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"maps"
 	"math/rand/v2"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
@@ -243,5 +244,50 @@ func TestCancelledExportEndsItsLanes(t *testing.T) {
 			require.Equal(t, 2*time.Second, time.Since(began))
 			require.Zero(t, dir.open.Load())
 		})
+	})
+}
+
+type panickingReader struct{}
+
+func (panickingReader) Read([]byte) (int, error) { panic(errIO) }
+
+type panickingCloser struct{ fs.File }
+
+func (panickingCloser) Close() error { panic(errIO) }
+
+func TestPanicOfAFileReachesTheCallerOfExport(t *testing.T) {
+	files, _ := longFolder()
+	for name, fault := range map[string]func(fs.File) (fs.File, error){
+		"open":  func(fs.File) (fs.File, error) { panic(errIO) },
+		"read":  func(f fs.File) (fs.File, error) { return brokenFile{f, panickingReader{}}, nil },
+		"close": func(f fs.File) (fs.File, error) { return panickingCloser{f}, nil },
+	} {
+		for _, cores := range []int{1, 4} {
+			withCores(cores, func() {
+				synctest.Test(t, func(t *testing.T) {
+					dir := faultyFolder{files, []string{segmentAt(2).name()}, fault}
+					require.PanicsWithValue(t, errIO, func() { _, _, _ = export(dir, ExportOptions{}) }, name)
+				})
+			})
+		}
+	}
+}
+
+func TestChangesThatFitIntoMemoryNeedNoTemporaryFile(t *testing.T) {
+	var b builder
+	files, _ := b.build("job", nil)
+	last := segmentAt(2)
+	for i, size := range []int{1, 1, 17 << 20} { // more than a lane's share of the memory
+		e := segmentAt(i)
+		change := app.Change{Key: []byte("a"), Value: []byte(strings.Repeat("x", size)), CommitTS: e.after + 1}
+		files[e.name()] = &fstest.MapFile{Data: b.zip(segmentText("job", e, nil, []app.Change{change}))}
+	}
+	withCores(2, func() {
+		for _, at := range []ports.Timestamp{last.through - 1, last.through} {
+			opts := ExportOptions{At: at, TempDir: filepath.Join(t.TempDir(), "absent")}
+			report, err := Export(t.Context(), files, io.Discard, opts)
+			require.NoError(t, err)
+			require.EqualValues(t, 1+17<<20, report.Bytes)
+		}
 	})
 }
