@@ -48,6 +48,7 @@ var promised = []string{
 	module + "/app",
 	module + "/app/backup",
 	module + "/app/dump",
+	module + "/app/feed",
 	module + "/app/lease",
 	module + "/app/query",
 	module + "/app/table",

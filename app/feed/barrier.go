@@ -1,0 +1,46 @@
+package feed
+
+import (
+	"context"
+	"errors"
+	"net/url"
+	"time"
+
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/core/ts"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// barrierName has the keyspace, because all keyspaces share the names of barriers.
+func barrierName(db *app.Client, key []byte) string {
+	return "feed-" + db.Keyspace() + ":" + url.QueryEscape(string(key))
+}
+
+// barrierStep is how far the position advances before the barrier follows, and how often an idle position is stored.
+func (f *feed) barrierStep() time.Duration { return min(time.Minute, f.opts.MaxLag/10) }
+
+// setBarrier protects a position until it is MaxLag old, and so any position up to barrierStep later.
+func (f *feed) setBarrier(ctx context.Context, at ports.Timestamp) error {
+	now, err := f.db.Timestamp(ctx)
+	if err != nil {
+		return err
+	}
+	ttl := min(f.opts.MaxLag, app.Forever-time.Minute) + f.barrierStep() - ts.Sub(now, at)
+	if ttl <= 0 {
+		return nil
+	}
+	return f.db.Admin().SetBarrier(ctx, app.Barrier{Name: barrierName(f.db, f.key), TS: at, TTL: ttl})
+}
+
+// moveBarrier moves the barrier to the stored position, if that has advanced enough. If GC has passed the position,
+// the watch either has all changes already, or fails.
+func (f *feed) moveBarrier(ctx context.Context) error {
+	if ts.Sub(f.Through, f.protected) < f.barrierStep() {
+		return nil
+	}
+	if err := f.setBarrier(ctx, f.Through); err != nil && !errors.Is(err, app.ErrTooOld) {
+		return err
+	}
+	f.protected = f.Through
+	return nil
+}

@@ -1,0 +1,120 @@
+package feed_test
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/embed"
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/feed"
+)
+
+// The feed resumes after 20 hours, and is four times as fast as its writer. A simulated test would count as stuck.
+func TestBarrierFollowsABacklog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const changes = 750
+		db, _, err := embed.Open(sim.Config{FeedInterval: 20 * time.Second})
+		require.NoError(t, err)
+		defer db.Close(context.Background())
+		apply := func(ctx context.Context, tx *app.Txn, step []app.Change) error {
+			time.Sleep(30 * time.Second * time.Duration(len(step)))
+			return add(ctx, tx, countKey, len(step))
+		}
+		require.NoError(t, runFor(t.Context(), db, apply, feed.Options{}, time.Second))
+		go func() {
+			for i := range changes {
+				_ = db.Update(t.Context(), func(_ context.Context, tx *app.Txn) error { return tx.Put(orderKey(i), []byte("x")) })
+				time.Sleep(2 * time.Minute)
+			}
+		}()
+		time.Sleep(20 * time.Hour)
+		go func() { _ = db.Admin().ServeGC(t.Context(), 10*time.Minute) }()
+		require.NoError(t, runFor(t.Context(), db, apply, feed.Options{}, 8*time.Hour))
+		count, err := db.Get(t.Context(), countKey)
+		require.NoError(t, err)
+		require.Equal(t, "750", string(count))
+	})
+}
+
+func TestBarrierIsNeverAheadAndLastsForMaxLag(t *testing.T) {
+	simulate(t, sim.Config{}, func(s *service) {
+		s.opts = feed.Options{MaxLag: time.Hour, MaxStep: 1}
+		s.create()
+		for i := range 30 {
+			s.write(i, i+1)
+			time.Sleep(25 * time.Second)
+		}
+		s.before = func([]app.Change) error {
+			position, barrier := s.position(), s.barriers()[0]
+			require.Equal(s, "feed-:feed%2Fcount", barrier.Name)
+			require.LessOrEqual(s, barrier.TS, position)
+			require.WithinDuration(s, position.Time(), barrier.TS.Time(), time.Minute)
+			expiry := s.snapshot().TS().Time().Add(barrier.TTL)
+			require.WithinRange(s, expiry, position.Time().Add(time.Hour-time.Second), position.Time().Add(62*time.Minute))
+			return nil
+		}
+		s.requireApplies(30, 5*time.Minute)
+		require.WithinDuration(s, s.snapshot().TS().Time(), s.barriers()[0].TS.Time(), 65*time.Second, "the range is idle")
+	})
+}
+
+func TestLostChangesAreAnError(t *testing.T) {
+	for _, existing := range []bool{false, true} {
+		simulate(t, sim.Config{}, func(s *service) {
+			s.write(0, 3)
+			s.opts = feed.Options{MaxLag: 20 * time.Minute, Existing: existing}
+			s.before = func([]app.Change) error { return errBroken }
+			require.Equal(s, existing, s.runFor(time.Second) != nil)
+			s.write(0, 3)
+			time.Sleep(time.Hour)
+			s.collect()
+			err := s.runFor(time.Minute)
+			require.ErrorIs(s, err, app.ErrTooOld)
+			require.ErrorContains(s, err, "retire it")
+			require.False(s, app.Retryable(err))
+		})
+	}
+}
+
+// pause is a hook that delays the first call with a name by half an hour.
+type pause struct {
+	op   string
+	once sync.Once
+}
+
+func (p *pause) OnCallStart(_ context.Context, c app.CallStart) context.Context {
+	if c.Op == p.op {
+		p.once.Do(func() { time.Sleep(30 * time.Minute) })
+	}
+	return nil
+}
+
+func (p *pause) OnCallEnd(context.Context, app.CallEnd) {}
+
+// While the slow process is paused, the other one moves on, and GC follows it.
+func TestSlowRivalGetsNoFalseError(t *testing.T) {
+	for _, op := range []string{"scan", "watch"} {
+		simulate(t, sim.Config{FeedInterval: 5 * time.Second}, func(s *service) {
+			s.opts.Existing = true
+			s.writeEach(3)
+			slow := s.Client("slow", app.WithHooks(&pause{op: op}))
+			s.Go("slow", func(ctx context.Context) error { return runFor(ctx, slow, s.apply, s.opts, 35*time.Minute) })
+			s.Go("quick", func(context.Context) error {
+				time.Sleep(time.Second)
+				s.writeEach(2)
+				s.NoErr(s.runFor(20 * time.Minute))
+				s.collect()
+				s.writeEach(1)
+				return nil
+			})
+			s.WaitFor(0, time.Hour)
+			require.Equal(s, 6, s.applied())
+		})
+	}
+}

@@ -1,0 +1,153 @@
+package feed_test
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
+)
+
+func TestOnlyLargeTransactionsAreDivided(t *testing.T) {
+	const maxStep = 8
+	sizes := []int{3, 1, 8, 9, 2, 7, 30, 8, 1, 1, 5, 5, 5, 17, 4}
+	for failEvery := 2; failEvery <= 6; failEvery++ {
+		simulate(t, sim.Config{}, func(s *service) {
+			s.opts.MaxStep = maxStep
+			s.create()
+			sizeOf, total := map[ports.Timestamp]int{}, 0
+			for _, size := range sizes {
+				s.write(0, size)
+				total += size
+			}
+			var steps [][]app.Change
+			s.before = func(changes []app.Change) error {
+				steps = append(steps, changes)
+				if len(steps)%failEvery == 0 {
+					return &app.Error{Code: app.ErrUnavailable, Outcome: app.NotApplied}
+				}
+				return nil
+			}
+			s.requireApplies(total, time.Minute)
+			for _, c := range slices.Concat(steps...) {
+				if _, isKnown := sizeOf[c.StartTS]; !isKnown {
+					sizeOf[c.StartTS] = sizes[len(sizeOf)]
+				}
+			}
+			for _, step := range steps {
+				require.LessOrEqual(s, len(step), maxStep)
+				counts := map[ports.Timestamp]int{}
+				for _, c := range step {
+					counts[c.StartTS]++
+				}
+				for start, count := range counts {
+					require.True(s, count == sizeOf[start] || sizeOf[start] > maxStep, "%d of %d changes", count, sizeOf[start])
+				}
+			}
+		})
+	}
+}
+
+// One commit of the deletes would take longer than the default timeout.
+func TestSlowFeedPassesADeletedRange(t *testing.T) {
+	simulate(t, sim.Config{}, func(s *service) {
+		s.write(0, 600)
+		s.create()
+		_, err := s.db.DeleteRange(s.Context(), orders)
+		s.NoErr(err)
+		s.slowDown(time.Second)
+		s.NoErr(s.runFor(time.Minute))
+		require.InDelta(s, 50, s.applied(), 20)
+		s.requireApplies(600, 10*time.Minute)
+	})
+}
+
+func TestOneErrorDoesNotSlowABacklog(t *testing.T) {
+	for _, failing := range []int{2, 10} {
+		simulate(t, sim.Config{}, func(s *service) {
+			s.create()
+			s.writeEach(2000)
+			steps := 0
+			s.before = func([]app.Change) error {
+				steps++
+				if steps == failing {
+					return errBroken
+				}
+				return nil
+			}
+			s.requireApplies(2000, time.Minute)
+			require.LessOrEqual(s, steps, 20)
+			require.Contains(s, s.logged(), `msg="a feed is delayed"`)
+		})
+	}
+}
+
+func TestBadChangeStopsTheFeedJustBeforeIt(t *testing.T) {
+	simulate(t, sim.Config{}, func(s *service) {
+		s.create()
+		s.writeEach(200)
+		s.before = func(changes []app.Change) error {
+			if string(changes[len(changes)-1].Key) >= string(orderKey(150)) {
+				return errBroken
+			}
+			return nil
+		}
+		require.Equal(s, errBroken, s.runFor(time.Minute))
+		require.Equal(s, 150, s.applied())
+		s.before = nil
+		s.requireApplies(200, time.Minute)
+	})
+}
+
+// The older transaction has the higher key.
+func TestTransactionsWithTheSameCommitTimestamp(t *testing.T) {
+	simulate(t, sim.Config{}, func(s *service) {
+		ctx := s.Context()
+		s.opts.MaxStep = 1
+		s.create()
+		var open []*app.Txn
+		for i := 3; i > 0; i-- {
+			tx, err := s.db.Begin(ctx, app.CausalConsistency())
+			s.NoErr(err)
+			s.NoErr(tx.Put(orderKey(i), []byte("x")))
+			open = append(open, tx)
+		}
+		_, err := open[2].Get(ctx, orderKey(4)) // raises the store's max_ts
+		require.ErrorIs(s, err, app.ErrNotFound)
+		for _, tx := range open {
+			_, err := tx.Commit(ctx)
+			s.NoErr(err)
+		}
+		var seen []app.Change
+		s.before = func(changes []app.Change) error {
+			seen = append(seen, changes...)
+			return nil
+		}
+		s.requireApplies(3, 5*time.Second)
+		require.Equal(s, seen[0].CommitTS, seen[2].CommitTS)
+	}, app.FastCommits())
+}
+
+func TestRivalThatHasWaitedForTheLockSeesAllEffects(t *testing.T) {
+	simulate(t, sim.Config{}, func(s *service) {
+		s.create()
+		s.writeEach(20)
+		apply := func(ctx context.Context, tx *app.Txn, changes []app.Change) error {
+			time.Sleep(100 * time.Millisecond)
+			if n, err := number(ctx, tx, countKey); err == nil && string(changes[0].Key) != string(orderKey(n)) {
+				s.Errorf("the step at %s sees %d effects", changes[0].Key, n)
+			}
+			return s.apply(ctx, tx, changes)
+		}
+		for _, name := range []string{"feed", "rival"} {
+			s.Go(name, func(ctx context.Context) error { return runFor(ctx, s.Client(name), apply, s.opts, 10*time.Second) })
+		}
+		s.Wait()
+		require.Equal(s, 20, s.applied())
+	})
+}
