@@ -30,8 +30,13 @@ func provesStale(version ports.RegionVersion, f *ports.RegionFault) bool {
 }
 
 // recordStaleEpoch records the epoch of an attempt if the client sees a region error that proves it stale.
-func (a *clientState) recordStaleEpoch(t *sim.Attempt, f *ports.RegionFault) {
-	if _, known := a.stale[t.Header.Region]; !known && provesStale(t.Header.Region, f) && a.sees(t) {
+func (a *clientState) recordStaleEpoch(t *sim.Attempt, reply ports.Reply, f *ports.RegionFault) {
+	if !provesStale(t.Header.Region, f) || !a.sees(t) {
+		return
+	}
+	_, known := a.stale[t.Header.Region]
+	a.addEvidence(evidence{reply: reply, finding: finding{stale: t.Header.Region}, isNew: !known})
+	if !known {
 		a.stale[t.Header.Region] = staleEpoch{at: t.Client.Now(), lookups: a.lookups}
 	}
 }

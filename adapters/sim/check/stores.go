@@ -93,6 +93,9 @@ type clientState struct {
 	queriedAt ports.Instant
 	// leaderQueries has the region lookups that were sent to the PD leader.
 	leaderQueries map[regionQuery]leaderQuery
+	// evidence has the replies of the instant evidenceAt whose findings [Stores.Ignored] may retract.
+	evidence   []evidence
+	evidenceAt ports.Instant
 }
 
 // storeState is the state of a store according to the responses that one client has received.
@@ -338,23 +341,25 @@ func (m *Stores) Answered(t *sim.Attempt, reply ports.Reply) {
 		return
 	}
 	a := m.stateOf(t.Client)
+	a.releaseReply(reply)
 	if f := ports.FaultOf(reply); f != nil {
-		m.onRegionError(a, t, f)
+		m.onRegionError(a, t, reply, f)
 	} else {
-		m.onServed(a, t)
+		m.onServed(a, t, reply)
 	}
 	m.sent.end(t)
 }
 
 // sees reports whether the client sees the response to an attempt. A finished operation drops its responses, and a
-// commit that has begun to roll back ignores those of its prewrites.
+// commit that has begun to roll back ignores those of its prewrites. Other cancelled calls show only when the response
+// is delivered; see [Stores.Ignored].
 func (a *clientState) sees(t *sim.Attempt) bool {
 	abandoned := t.Request.Verb() == ports.VerbPrewrite && a.rollbackAt[t.Caller.Sink] > t.Sent
 	return !abandoned && !t.Dropped()
 }
 
 // onServed records a reply without a region error.
-func (m *Stores) onServed(a *clientState, t *sim.Attempt) {
+func (m *Stores) onServed(a *clientState, t *sim.Attempt, reply ports.Reply) {
 	now, region := t.Client.Now(), &t.Header.Region
 	if len(a.calls) > 0 && m.sent.isLatest(t) {
 		delete(a.calls, t.Caller)
@@ -364,6 +369,9 @@ func (m *Stores) onServed(a *clientState, t *sim.Attempt) {
 		return
 	}
 	s := a.store(t.To.Store)
+	if (!s.healthy || s.since == now) && a.sees(t) {
+		a.addEvidence(evidence{reply: reply, finding: finding{healthy: t.To.Store}, isNew: !s.healthy, before: *s})
+	}
 	if !s.healthy && a.sees(t) {
 		// A probe in flight may still fail, in which case the client continues to probe.
 		*s = storeState{
@@ -386,7 +394,7 @@ func (m *Stores) onServed(a *clientState, t *sim.Attempt) {
 }
 
 // onRegionError records a reply with a region error.
-func (m *Stores) onRegionError(a *clientState, t *sim.Attempt, f *ports.RegionFault) {
+func (m *Stores) onRegionError(a *clientState, t *sim.Attempt, reply ports.Reply, f *ports.RegionFault) {
 	s, now, region := a.store(t.To.Store), t.Client.Now(), t.Header.Region
 	a.recordError(region.ID, now)
 	for i := range f.Regions {
@@ -399,8 +407,9 @@ func (m *Stores) onRegionError(a *clientState, t *sim.Attempt, f *ports.RegionFa
 	if f.Kind == ports.FaultNotLeader && f.Leader != (ports.Peer{}) && a.sees(t) {
 		hint := leaderHint{region.ID, f.Leader.Store}
 		a.hintedAt[hint] = append(a.hintedAt[hint], now)
+		a.addEvidence(evidence{reply: reply, finding: finding{hint: hint}, isNew: true})
 	}
-	a.recordStaleEpoch(t, f)
+	a.recordStaleEpoch(t, reply, f)
 	s.dead = false
 	if f.Kind == ports.FaultKeyNotInRegion {
 		// Stores check the epoch first, and the epoch determines the key range.

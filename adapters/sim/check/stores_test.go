@@ -22,6 +22,8 @@ type clientScript struct {
 	region  ports.Region
 	version ports.RegionVersion
 	sent    map[ports.Addr]*sim.Attempt
+	// cancelled is an attempt whose call was cancelled, although its operation goes on.
+	cancelled *sim.Attempt
 }
 
 func newClientScript(t *testing.T) *clientScript {
@@ -69,14 +71,22 @@ func (c *clientScript) answer(call ports.Addr, kind ports.FaultKind) {
 	if kind != ports.FaultNone {
 		reply.Fault = &ports.RegionFault{Kind: kind, Regions: []ports.Region{{RegionVersion: ports.RegionVersion{ID: 8}}}}
 	}
+	c.deliver(call, reply)
+}
+
+// deliver passes a reply to a call's operation.
+func (c *clientScript) deliver(call ports.Addr, reply ports.Reply) {
 	c.Answered(c.sent[call], reply)
+	if c.sent[call] == c.cancelled {
+		c.Ignored(c.client, reply)
+	}
 }
 
 // reject delivers a reply with a region error to a call at once.
 func (c *clientScript) reject(call ports.Addr, f ports.RegionFault) {
 	reply := &ports.GetReply{}
 	reply.Fault = &f
-	c.Answered(c.sent[call], reply)
+	c.deliver(call, reply)
 }
 
 // hint delivers a NotLeader error that names a leader to a call at once.
@@ -142,6 +152,10 @@ func responseCases() map[string]responseCase {
 			op := &operation{}
 			c.sendFrom(op, 1, store, get)
 			op.finished = true
+		}},
+		"a cancelled call of a running operation": {false, func(c *clientScript, store ports.StoreID) {
+			c.sendFrom(&operation{}, 1, store, &ports.CheckSecondaryLocksRequest{})
+			c.cancelled = c.sent[1]
 		}},
 		"a prewrite before its rollback": {false, func(c *clientScript, store ports.StoreID) {
 			op := &operation{}

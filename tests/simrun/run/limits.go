@@ -44,7 +44,7 @@ func (r *simulation) limitOptions() (opts []app.ClientOption, checker *slotCheck
 		inFlight: map[ports.StoreID]int{}, queued: map[callAddress]*queueTime{}, rollingBack: map[callAddress]bool{},
 		sentAt: map[*sim.Attempt]ports.Instant{}, lanes: map[ports.StoreID]*[sm.Lanes]laneState{},
 	}
-	return append(opts, app.WithVisitor(checker)), checker
+	return opts, checker
 }
 
 // slotChecker checks the store limit and the windows of one client:

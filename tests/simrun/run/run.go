@@ -335,7 +335,7 @@ func (r *simulation) setUp() bool {
 
 // open adds a client. It panics on failure, which is impossible in the worlds that this package creates.
 func (r *simulation) open(name string, seed uint64) (*app.Client, *sim.Client) {
-	opts := []app.ClientOption{app.WithKnobs(r.knobs), app.WithVisitor(&r.triples), app.WithHooks(r.calls, r.backoffs)}
+	opts := []app.ClientOption{app.WithKnobs(r.knobs), app.WithHooks(r.calls, r.backoffs)}
 	record := &bytes.Buffer{}
 	opts = append(opts, app.WithRecord(record, 1))
 	if r.report.Seed%4 == 1 {
@@ -353,6 +353,9 @@ func (r *simulation) open(name string, seed uint64) (*app.Client, *sim.Client) {
 		opts = append(opts, app.WithTiDBOrigin())
 	}
 	limits, slots := r.limitOptions()
+	var process *sim.Client
+	replies := newReplyTracker(slots, func(reply ports.Reply) { r.observer.stores.Ignored(process, reply) })
+	opts = append(opts, app.WithVisitor(replies))
 	db, process, err := embed.Tasks(r.world, name, seed, append(opts, limits...)...)
 	if err != nil {
 		panic(err)
