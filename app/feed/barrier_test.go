@@ -13,6 +13,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/embed"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/feed"
+	"github.com/tikvx/tikvx/ports"
 )
 
 // The feed resumes after 20 hours, and is four times as fast as its writer. A simulated test would count as stuck.
@@ -76,21 +77,22 @@ func TestLostChangesAreAnError(t *testing.T) {
 			s.collect()
 			err := s.runFor(time.Minute)
 			require.ErrorIs(s, err, app.ErrTooOld)
-			require.ErrorContains(s, err, "retire it")
+			require.ErrorContains(s, err, "has lost changes")
 			require.False(s, app.Retryable(err))
 		})
 	}
 }
 
-// pause is a hook that delays the first call with a name by half an hour.
+// pause is a hook that delays the first call with a name.
 type pause struct {
 	op   string
+	d    time.Duration
 	once sync.Once
 }
 
 func (p *pause) OnCallStart(_ context.Context, c app.CallStart) context.Context {
 	if c.Op == p.op {
-		p.once.Do(func() { time.Sleep(30 * time.Minute) })
+		p.once.Do(func() { time.Sleep(p.d) })
 	}
 	return nil
 }
@@ -103,7 +105,7 @@ func TestSlowRivalGetsNoFalseError(t *testing.T) {
 		simulate(t, sim.Config{FeedInterval: 5 * time.Second}, func(s *service) {
 			s.opts.Existing = true
 			s.writeEach(3)
-			slow := s.Client("slow", app.WithHooks(&pause{op: op}))
+			slow := s.Client("slow", app.WithHooks(&pause{op: op, d: 30 * time.Minute}))
 			s.Go("slow", func(ctx context.Context) error { return runFor(ctx, slow, s.apply, s.opts, 35*time.Minute) })
 			s.Go("quick", func(context.Context) error {
 				time.Sleep(time.Second)
@@ -116,5 +118,37 @@ func TestSlowRivalGetsNoFalseError(t *testing.T) {
 			s.WaitFor(0, time.Hour)
 			require.Equal(s, 6, s.applied())
 		})
+	}
+}
+
+// The winner begins first, but locks last. The loser loses its lock, sets its barrier late, and stops at its commit.
+func TestRivalsThatCreateAFeedLeaveNoBarrierAhead(t *testing.T) {
+	simulate(t, sim.Config{}, func(s *service) {
+		s.Intercept(ports.VerbTxnHeartBeat, func(x *sim.Exchange) { x.FailUnsent(ports.CauseConnection) })
+		winner := s.Client("winner", app.WithHooks(&pause{op: "get for update", d: time.Second}))
+		s.Go("winner", func(ctx context.Context) error { return runFor(ctx, winner, s.apply, s.opts, 27*time.Second) })
+		s.Go("loser", func(ctx context.Context) error {
+			time.Sleep(time.Second / 2)
+			ctx, cancel := context.WithCancel(ctx)
+			defer cancel()
+			hooks := app.WithHooks(&pause{op: "set barrier", d: 30 * time.Second}, onEnd{"set barrier", cancel})
+			return runFor(ctx, s.Client("loser", hooks), s.apply, s.opts, time.Minute)
+		})
+		s.WaitFor(0, time.Hour)
+		require.Less(s, s.barriers()[0].TS, s.position())
+	})
+}
+
+// onEnd is a hook that calls a function after each call with a name.
+type onEnd struct {
+	op string
+	f  func()
+}
+
+func (onEnd) OnCallStart(context.Context, app.CallStart) context.Context { return nil }
+
+func (h onEnd) OnCallEnd(_ context.Context, c app.CallEnd) {
+	if c.Op == h.op {
+		h.f()
 	}
 }

@@ -13,6 +13,16 @@ import (
 // pageSize is the size in bytes at which a page of existing pairs ends.
 const pageSize = 4 << 20
 
+// collectedError means that GC has passed what a feed was reading. An [app.ErrTooOld] from [Apply] does not.
+type collectedError struct{ error }
+
+func markCollected(err error) error {
+	if errors.Is(err, app.ErrTooOld) {
+		return collectedError{err}
+	}
+	return err
+}
+
 // applyExisting applies the remaining pairs of the snapshot with which the feed has begun.
 func (f *feed) applyExisting(ctx context.Context) error {
 	for f.Existing {
@@ -22,10 +32,10 @@ func (f *feed) applyExisting(ctx context.Context) error {
 			page, end, err = f.readPage(ctx)
 			return err
 		}, func(err error) bool { return isTransient(err) && !errors.Is(err, app.ErrTooOld) })
-		if err == nil {
-			err = f.advance(ctx, page, end)
-		}
 		if err != nil {
+			return markCollected(err)
+		}
+		if err := f.advance(ctx, page, end); err != nil {
 			return err
 		}
 	}
@@ -55,11 +65,14 @@ func (f *feed) readPage(ctx context.Context) (page []app.Change, end position, _
 // applyChanges applies the batches of one watch, until that or a step fails.
 func (f *feed) applyChanges(ctx context.Context) error {
 	for batch, err := range f.db.Watch(ctx, f.keys(), f.Through, f.opts.Watch...) {
-		// The position also advances while the range is idle, or it would hold back GC.
-		if err == nil && (len(batch.Changes) > 0 || ts.Sub(batch.Through, f.Through) >= f.barrierStep()) {
-			err = f.advance(ctx, batch.Changes, position{Through: batch.Through})
-		}
 		if err != nil {
+			return markCollected(err)
+		}
+		// The position also advances while the range is idle, or it would hold back GC.
+		if len(batch.Changes) == 0 && ts.Sub(batch.Through, f.Through) < f.barrierStep() {
+			continue
+		}
+		if err := f.advance(ctx, batch.Changes, position{Through: batch.Through}); err != nil {
 			return err
 		}
 	}

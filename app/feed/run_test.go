@@ -77,6 +77,7 @@ func TestBadArgumentsStoreNothing(t *testing.T) {
 			run("k", app.KeyRange{Start: []byte("b"), End: []byte("a")}, s.opts),
 			run("k", orders, feed.Options{MaxStep: -1}), run("k", orders, feed.Options{MaxLag: -1}),
 			run("k", orders, feed.Options{Existing: true, After: 1}),
+			run("k", orders, feed.Options{Watch: []app.WatchOption{app.WatchBuffer(1)}}),
 		} {
 			require.ErrorIs(s, err, app.ErrMisuse, i)
 		}
@@ -154,6 +155,9 @@ func TestRetireEndsARunAndFreesGC(t *testing.T) {
 				require.WithinDuration(s, s.snapshot().TS().Time(), s.position().Time(), 65*time.Second)
 				s.NoErr(feed.Retire(ctx, s.db, feedKey))
 				s.NoErr(feed.Retire(ctx, s.db, feedKey))
+				require.Empty(s, s.barriers())
+				late := app.Barrier{Name: "feed-:feed%2Fcount", TS: s.snapshot().TS(), TTL: time.Hour} // as from the run
+				s.NoErr(s.db.Admin().SetBarrier(ctx, late))
 				if isReplaced {
 					s.create()
 				}

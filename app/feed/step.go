@@ -3,37 +3,33 @@ package feed
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sort"
-	"time"
 
 	"github.com/tikvx/tikvx/app"
 )
-
-// quickStep is the time of a step up to which the next one may be twice as large. A failure halves the steps.
-const quickStep = 10 * time.Second
 
 // advance moves the position to end in steps. changes has all changes between them, and possibly earlier ones. It
 // retries by itself, because a new watch would receive the whole backlog again.
 func (f *feed) advance(ctx context.Context, changes []app.Change, end position) error {
 	for f.isBefore(end) {
 		first := sort.Search(len(changes), func(i int) bool { return !positionBefore(&changes[i]).isBefore(f.position) })
-		var last int
-		var took time.Duration
+		last, smallest := 0, stepEnd(changes, first, 1, f.opts.MaxStep)
 		err := f.retry(ctx, func(ctx context.Context) error {
 			last = stepEnd(changes, first, f.stepSize, f.opts.MaxStep)
-			to, began := end, f.access.Driver().Now()
+			to := end
 			if last < len(changes) {
 				to = positionBefore(&changes[last])
 			}
-			err := f.step(ctx, changes[first:last], to)
-			took = f.access.Driver().Now().Sub(began)
+			err := f.timeStep(ctx, changes[first:last], to)
+			if last == smallest && last-first > 1 && isTransient(err) && errors.Is(err, context.DeadlineExceeded) {
+				err = fmt.Errorf("one transaction's %d changes may need a lower MaxStep or a longer timeout: %w", last-first, err)
+			}
 			return err
 		}, func(err error) bool {
-			f.stepSize = max((last-first)/2, 1)
-			canShrink := stepEnd(changes, first, 1, f.opts.MaxStep) < last
 			isFinal := errors.Is(err, ErrRetired) || errors.Is(err, ErrFormat)
-			return !isFinal && (canShrink || isTransient(err))
+			return !isFinal && (last > smallest || isTransient(err))
 		})
 		if err == nil {
 			err = f.retry(ctx, f.moveBarrier, isTransient)
@@ -41,11 +37,21 @@ func (f *feed) advance(ctx context.Context, changes []app.Change, end position) 
 		if err != nil {
 			return err
 		}
-		if took < quickStep {
-			f.stepSize = min(max(f.stepSize, 2*(last-first)), f.opts.MaxStep)
-		}
 	}
 	return nil
+}
+
+// timeStep takes a step, and sizes the next one: half as large after a failure, and twice as large if that fits into
+// the timeout.
+func (f *feed) timeStep(ctx context.Context, changes []app.Change, to position) error {
+	began, deadline := f.access.Driver().Now(), f.access.Deadline(ctx)
+	err := f.step(ctx, changes, to)
+	if err != nil {
+		f.stepSize = max(len(changes)/2, 1)
+	} else if f.access.Driver().Now().Sub(began) < deadline.Sub(began)/2 {
+		f.stepSize = min(max(f.stepSize, 2*len(changes)), f.opts.MaxStep)
+	}
+	return err
 }
 
 // stepEnd returns the end of a step of about size changes from first. The step has at most maxStep changes, and divides

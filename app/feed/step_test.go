@@ -2,7 +2,9 @@ package feed_test
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -149,5 +151,39 @@ func TestRivalThatHasWaitedForTheLockSeesAllEffects(t *testing.T) {
 		}
 		s.Wait()
 		require.Equal(s, 20, s.applied())
+	})
+}
+
+func TestStepThatNeverFitsItsTimeoutSaysWhy(t *testing.T) {
+	simulate(t, sim.Config{}, func(s *service) {
+		s.create()
+		s.write(0, 250)
+		s.slowDown(200 * time.Millisecond)
+		s.requireApplies(0, 5*time.Minute)
+		require.GreaterOrEqual(s, strings.Count(s.logged(), "250 changes may need a lower MaxStep"), 3)
+		s.opts.MaxStep = 100
+		s.requireApplies(250, 5*time.Minute)
+	})
+}
+
+func TestStepsGrowWithinTheTimeout(t *testing.T) {
+	simulate(t, sim.Config{}, func(s *service) {
+		s.create()
+		s.writeEach(100)
+		s.before = func([]app.Change) error {
+			time.Sleep(time.Minute)
+			return nil
+		}
+		s.requireApplies(100, 8*time.Minute)
+	}, app.WithDefaultTimeout(3*time.Minute))
+}
+
+func TestErrorOfTheFunctionIsNoLossOfChanges(t *testing.T) {
+	simulate(t, sim.Config{}, func(s *service) {
+		s.create()
+		s.write(0, 1)
+		own := fmt.Errorf("another watch: %w", app.ErrTooOld)
+		s.before = func([]app.Change) error { return own }
+		require.Equal(s, own, s.runFor(time.Minute))
 	})
 }
