@@ -12,17 +12,37 @@ import (
 )
 
 const (
-	// maxBatchSize is the size to which batches grow while they find nothing to mend.
+	// maxBatchSize is the size to which batches grow while they find nothing to mend, unless BatchSize is larger.
 	maxBatchSize = 1024
+	// largestBatchSize is the highest valid [BuildOptions.BatchSize].
+	largestBatchSize = 1 << 16
 	// maxBatchBytes is the amount that a batch of over batchSize keys may read without making the next batch smaller.
-	maxBatchBytes = 1 << 20
+	// A BatchSize raises it to bytesPerRecord for each record.
+	maxBatchBytes  = 1 << 20
+	bytesPerRecord = 2 << 10
 	// maxConflicts is the number of conflicts in a row, without progress, after which a transaction is not repeated.
 	maxConflicts = 100
 )
 
+// limits bounds a batch.
+type limits struct {
+	// size is the number of keys that the batch examines at most. most is the size to which batches grow while they find
+	// something to mend.
+	size, most int
+}
+
+// budget returns the number of bytes that a batch should read at most.
+func (l limits) budget() int { return max(maxBatchBytes, l.most*bytesPerRecord) }
+
+// stopsRead reports whether a batch reads no further after the given amounts. Only a batch that a BatchSize has
+// enlarged stops early.
+func (l limits) stopsRead(keys, bytes int) bool {
+	return l.most > batchSize && keys >= batchSize && bytes > l.budget()
+}
+
 // pace decides whether to repeat one of the package's own transactions, and chooses the size of a build's batches.
 type pace struct {
-	size int
+	limits
 	// slow is set if the last attempt has missed [tableformat.MaxAge], or has used half of it.
 	slow bool
 	// step is the batch of the current attempt, or zero if the attempt has not begun one.
@@ -42,18 +62,18 @@ type stall struct {
 	wrong int
 }
 
-// succeeded chooses the size of the next batch. Batches that find nothing to mend grow beyond batchSize, because they
+// succeeded chooses the size of the next batch. Batches that find nothing to mend grow to maxBatchSize, because they
 // may be following writers that insert keys just ahead of them.
 func (p *pace) succeeded() {
 	p.stall = stall{}
 	switch s := p.step; {
-	case s.bytes > maxBatchBytes:
+	case s.bytes > p.budget():
 		p.size = min(max(s.examined/2, batchSize), 2*s.examined)
-	case !s.full, s.bytes > maxBatchBytes/2 && s.examined >= batchSize:
+	case !s.full, s.bytes > p.budget()/2 && s.examined >= batchSize:
 	case s.wrong() == 0:
-		p.size = min(2*s.examined, maxBatchSize)
+		p.size = min(2*s.examined, max(maxBatchSize, p.most))
 	default:
-		p.size = min(2*s.examined, batchSize)
+		p.size = min(2*s.examined, p.most)
 	}
 }
 

@@ -130,7 +130,7 @@ func TestReadCommittedReportsNoCorruption(t *testing.T) {
 		_, _, wrappedErr := withEmail.Page(w.ctx, wrapped, table.Query{Range: emails.Range(), Limit: 9})
 		for _, err := range []error{
 			err, errorOf(withEmail.Get(w.ctx, weak, emails.Key("y"))), withEmail.Check(w.ctx, weak),
-			wrappedErr, errorOf(withEmail.Get(w.ctx, wrapped, emails.Key("y"))),
+			wrappedErr, errorOf(withEmail.Get(w.ctx, wrapped, emails.Key("y"))), withEmail.Check(w.ctx, wrapped),
 		} {
 			require.ErrorIs(w, err, app.ErrMisuse)
 			require.NotErrorIs(w, err, table.ErrCorrupt)
@@ -237,6 +237,6 @@ func TestKeysOfARecordAreNotComputedForEachEntry(t *testing.T) {
 		records, _, err := counted.Page(w.ctx, w.snapshot(), table.Query{Range: cities.Range(), Limit: 100})
 		w.NoErr(errors.Join(err, w.check(counted)))
 		require.Len(w, records, 1)
-		require.Equal(w, 3, calls)
+		require.Equal(w, 2, calls)
 	})
 }
