@@ -103,6 +103,55 @@ func TestMigrationOvertakesABusyWriter(t *testing.T) {
 	})
 }
 
+// A writer changes a record during each attempt. If it converts the record, the next attempt has less to write.
+func TestMigrationNeedsBusyWritersToStoreTheNewVersion(t *testing.T) {
+	for _, c := range []struct {
+		writer  func(*product) bool
+		options []tikvx.TxnOption
+		want    error
+	}{
+		{toCents, nil, nil},
+		{func(*product) bool { return false }, nil, tikvx.ErrConflict},
+		{toCents, []tikvx.TxnOption{tikvx.Serializable()}, tikvx.ErrConflict},
+	} {
+		simulate(t, func(w *simtest.World, db *tikvx.Client) {
+			stockProducts(w, db, 3)
+			upgrade := func(p *product) bool {
+				if p.ID == 0 {
+					w.NoErr(db.Update(w.Context(), func(ctx context.Context, tx *tikvx.Txn) error {
+						return products.Update(ctx, tx, productIDs.Key(0), func(p *product) error {
+							c.writer(p)
+							p.Sold++
+							return nil
+						})
+					}))
+				}
+				return toCents(p)
+			}
+			job := w.Client("job", tikvx.WithDefaultTimeout(time.Second), tikvx.WithTxnDefaults(c.options...))
+			require.ErrorIs(w, migrate(w.Context(), job, products, productIDs.Range(), upgrade, nil), c.want)
+			if c.want == nil {
+				require.Equal(w, 2, requireCents(w, db, 3))
+			}
+		})
+	}
+}
+
+// The default timeout ends before the minute in which a table's transaction must commit.
+func TestMigrationOfASlowPageTimesOut(t *testing.T) {
+	simulate(t, func(w *simtest.World, db *tikvx.Client) {
+		stockProducts(w, db, 2)
+		slow := func(p *product) bool {
+			time.Sleep(35 * time.Second) // virtual time
+			return toCents(p)
+		}
+		require.ErrorIs(w, migrate(w.Context(), db, products, productIDs.Range(), slow, nil), tikvx.ErrUnavailable)
+		ctx, cancel := context.WithTimeout(w.Context(), time.Hour)
+		defer cancel()
+		require.ErrorIs(w, migrate(ctx, db, products, productIDs.Range(), slow, nil), tikvx.ErrTxnTooOld)
+	})
+}
+
 // While the first page of the large region is in flight, a writer changes one of its records and deletes another.
 func TestMigrationRereadsAPageAfterAConflictAndASplit(t *testing.T) {
 	for _, options := range [][]tikvx.TxnOption{nil, {tikvx.Pessimistic()}, {tikvx.Serializable()}} {
