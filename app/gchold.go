@@ -89,8 +89,8 @@ func (h *Hold) Release(ctx context.Context) (err error) {
 // passed the snapshot.
 func (h *Hold) Lost() <-chan struct{} { return h.lost }
 
-// HoldGC keeps a GC barrier at a transaction's start timestamp until the transaction finishes, as [Snapshot.Hold] does
-// for a snapshot. Without it, garbage collection rolls back a transaction that is older than the GC life time.
+// HoldGC keeps a GC barrier just below a transaction's start timestamp until it finishes, as [Snapshot.Hold] does for a
+// snapshot. Without it, garbage collection rolls back a transaction that is older than the GC life time.
 // Beginning such a transaction can cost a request to PD.
 func HoldGC() TxnOption { return holdGC{} }
 
@@ -108,7 +108,7 @@ func (h *Hold) acquire(ctx context.Context, op string, deadline ports.Instant) e
 	if waiter == nil {
 		return newError(op, ErrClosed, "", "")
 	}
-	c.gcHolds.machine.Learn(&gc.Need{ID: h.id, TS: h.ts})
+	c.gcHolds.machine.Learn(h.need())
 	c.driver.Nap(ctx, waiter, deadline)
 	v, decided := c.gcHolds.verdictOf(h)
 	if decided && v.State == gc.HolderHeld {
@@ -120,6 +120,10 @@ func (h *Hold) acquire(ctx context.Context, op string, deadline ports.Instant) e
 	}
 	return c.nameDefaultTimeout(ctx, holdError(ctx, op, &v))
 }
+
+// need returns the fact that registers the hold. A transaction's hold stays below the start timestamp, so that GC keeps
+// the record of a rollback.
+func (h *Hold) need() *gc.Need { return &gc.Need{ID: h.id, TS: h.ts, Below: h.lost == nil} }
 
 // undecidedHoldError returns the error of a call whose wait has ended without a verdict. Close can end that wait before
 // it cancels the barrier machine.
@@ -140,7 +144,7 @@ func (h *Hold) acquireAsync() {
 // notifyBarrier notifies the barrier machine of a registered hold. The hold may be released concurrently.
 func (h *Hold) notifyBarrier() {
 	set := &h.client.gcHolds
-	set.machine.Learn(&gc.Need{ID: h.id, TS: h.ts})
+	set.machine.Learn(h.need())
 	// Send the release again, because an earlier release may have reached the machine before the registration.
 	if set.isReleased(h) {
 		set.machine.Learn(&gc.Leave{ID: h.id, TS: h.ts})

@@ -32,6 +32,9 @@ const (
 type Need struct {
 	ID uint64
 	TS ports.Timestamp
+	// Below keeps the safe point below TS, unless it has reached TS already. GC then keeps the rollback records of the
+	// transaction that started at TS.
+	Below bool
 }
 
 // Leave is the fact that releases a holder. With Awaited, the machine reports [HolderLeft] once the barrier no longer
@@ -129,6 +132,8 @@ type holder struct {
 	id        uint64
 	ts        ports.Timestamp
 	protected bool
+	// below is set while ts is one less than the timestamp that the holder needs; see [Need].Below.
+	below bool
 }
 
 // barrierRequest is a request to PD that sets or deletes a barrier.
@@ -227,12 +232,15 @@ func (b *Barrier) onFact(ev *ports.Event) {
 			return
 		}
 		h := holder{id: fact.ID, ts: fact.TS}
+		if fact.Below && h.ts > 1 {
+			h.ts, h.below = h.ts-1, true
+		}
 		i, _ := slices.BinarySearchFunc(b.holders, h, compareHolders)
 		b.holders = slices.Insert(b.holders, i, h)
 		b.waiting++
 	case *Leave:
 		h := holder{id: fact.ID, ts: fact.TS}
-		if i, found := slices.BinarySearchFunc(b.holders, h, compareHolders); found {
+		if i, found := b.find(h); found {
 			if !b.holders[i].protected {
 				b.waiting--
 			}
@@ -244,6 +252,25 @@ func (b *Barrier) onFact(ev *ports.Event) {
 			b.leaving = append(b.leaving, h)
 		}
 	}
+}
+
+// find returns the index of a holder, which may be registered below its timestamp.
+func (b *Barrier) find(h holder) (int, bool) {
+	if i, found := slices.BinarySearchFunc(b.holders, h, compareHolders); found {
+		return i, true
+	}
+	h.ts--
+	return slices.BinarySearchFunc(b.holders, h, compareHolders)
+}
+
+// raiseWaiting moves the waiting holders that have asked for ts with [Need].Below up to the timestamp that they need.
+func (b *Barrier) raiseWaiting(ts ports.Timestamp) {
+	for i := range b.holders {
+		if h := &b.holders[i]; h.below && h.ts == ts && !h.protected {
+			h.ts, h.below = ts+1, false
+		}
+	}
+	slices.SortFunc(b.holders, compareHolders)
 }
 
 func compareHolders(a, b holder) int { return cmp.Or(cmp.Compare(a.ts, b.ts), cmp.Compare(a.id, b.id)) }
@@ -297,6 +324,7 @@ func (b *Barrier) onReply(env *sm.Env, ev *ports.Event) {
 		if ev.Admin.Found { // PD has moved the barrier down anyway; deleting it would expose the other holders
 			b.renewAt = ev.Now
 		}
+		b.raiseWaiting(b.pending.ts)
 		b.drop(ev.Now, func(h holder) bool { return h.ts <= b.pending.ts }, HolderTooOld, ports.Cause{})
 	case why == ports.AdminRefusedNoEtcd:
 		b.onFailure(env, ev.Now, ports.Cause{Kind: ports.CauseUnimplemented}, true)
@@ -523,6 +551,7 @@ func (b *Barrier) Fingerprint(h *sm.Hash) {
 			h.Uint(holder.id)
 			h.TS(holder.ts)
 			h.Bool(holder.protected)
+			h.Bool(holder.below)
 		}
 	}
 	h.Int(b.waiting)

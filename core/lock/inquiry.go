@@ -191,12 +191,21 @@ func (q *Inquiry) afterCheck(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	case v.kind == statusRolledBack, q.once: // GC may have removed a commit record
 		q.state = inquiryVerifying
 		env.Enter(hopSafePoint)
-		q.safePointCheck.StartAnew(env, q.startTS, q.deadline, out)
+		q.safePointCheck.StartAnew(env, q.highestSafePoint(), q.deadline, out)
 		env.Leave()
 		q.afterSafePoint(false, out)
 	default:
 		q.wait(env, now, q.stall.extend(v.remainingTTL), out)
 	}
+}
+
+// highestSafePoint returns the highest GC safe point at which the status is reliable. At a safe point that equals
+// start_ts, GC removes the rollback record, and the transaction can still lock its keys and commit.
+func (q *Inquiry) highestSafePoint() ports.Timestamp {
+	if q.check.status.kind == statusRolledBack {
+		return q.startTS - 1
+	}
+	return q.startTS
 }
 
 // wait sleeps before the next check, for the lock's remaining TTL but at most maxInquiryInterval.

@@ -89,11 +89,16 @@ const (
 // It returns false if GC may meanwhile remove a version that would reveal a write conflict. That is ruled out if the
 // cached safe point stays valid for long enough. It is also ruled out if the transaction's age stays within SafeAge and
 // within half of the safe point's age: GC runs once per GC life time, so it keeps at least that half.
+//
+// It also returns false at a safe point that equals start_ts, where no rollback record stops a late prewrite.
 func (t *commonParams) allowFastCommit(env *sm.Env, now ports.Instant, floor ports.Timestamp) bool {
 	until := min(t.deadline, now.Add(fastCommitWindow))
 	t.floorTS = floor
 	p, age := &env.SafePoint, t.age(env, now)
 	maxAge := age + until.Sub(now) + fastCommitGrace
+	if p.Checked && p.TS >= t.startTS {
+		return false
+	}
 	if p.Checked && p.Until < until.Add(fastCommitGrace) && maxAge > min(SafeAge, (age+ts.Sub(t.startTS, p.TS))/2) {
 		return false
 	}

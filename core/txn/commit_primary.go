@@ -212,7 +212,7 @@ func (p *primaryCommit) onError(env *sm.Env, now ports.Instant, r *ports.CommitR
 		if e == primaryRolledBack && p.outcome.mayBeApplied {
 			p.state, p.failure = primaryVerifying, sm.Refer(failure)
 			env.Enter(hopSafePoint)
-			p.safePointCheck.StartAnew(env, p.common.startTS, p.common.deadline, out)
+			p.safePointCheck.StartAnew(env, p.common.highestSafePoint(), p.common.deadline, out)
 			env.Leave()
 			p.afterVerifying()
 			return

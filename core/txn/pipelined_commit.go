@@ -281,6 +281,9 @@ type Flushed struct {
 	Stores []ports.StoreID `fp:"shared"`
 	// Alive is the earliest instant at which the primary's lock can expire.
 	Alive ports.Instant
+	// NeedsRollbackRecord is set if a flush may lock the primary again after a rollback, or may have done so, unless the
+	// rollback record stops it. The commit then requires a GC safe point below start_ts.
+	NeedsRollbackRecord bool
 }
 
 func (f *Flushed) fingerprint(h *sm.Hash) {
@@ -291,6 +294,7 @@ func (f *Flushed) fingerprint(h *sm.Hash) {
 		h.Uint(uint64(id))
 	}
 	h.Instant(f.Alive)
+	h.Bool(f.NeedsRollbackRecord)
 }
 
 // initPipelined prepares the commit of a transaction whose keys a [Load] has locked. The primary is the only key that
@@ -298,7 +302,7 @@ func (f *Flushed) fingerprint(h *sm.Hash) {
 func (c *Commit) initPipelined(f *Flushed, after ports.Timestamp) {
 	c.flushed = *f
 	c.writes = writes{keys: [][]byte{f.Primary}, locked: [][]byte{f.Primary}}
-	c.common.primary, c.common.pipelined = f.Primary, true
+	c.common.primary, c.common.pipelined, c.common.needsRollbackRecord = f.Primary, true, f.NeedsRollbackRecord
 	if after > c.common.startTS {
 		c.minCommitTS = after + 1
 	}

@@ -313,6 +313,9 @@ func (f *flush) onReply(env *sm.Env, now ports.Instant, i int, reply ports.Reply
 		f.mayHoldLocks = true
 		f.common.deadline = max(f.common.deadline, now.Add(f.common.progressTimeout))
 		f.broadcast.add(w.Call.Region())
+		if _, found := slices.BinarySearchFunc(w.Batch.Keys, f.common.primary, bytes.Compare); found {
+			f.common.onPrimaryWritten(env, now, w.Doubtful(), f.primaryPending)
+		}
 		f.primaryPending = f.primaryPending && !w.Batch.Holds(f.primaryIndex)
 		f.fan.Release(i)
 	case *ports.BufferBatchGetReply:

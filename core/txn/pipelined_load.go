@@ -54,7 +54,9 @@ type loadData struct {
 	broadcastTS ports.Timestamp
 	// concurrency is the concurrency limit that the last generation reached.
 	concurrency int
-	failure     sm.Failure
+	// needsRollbackRecord is [Flushed].NeedsRollbackRecord.
+	needsRollbackRecord bool
+	failure             sm.Failure
 }
 
 type loadState uint8
@@ -148,7 +150,7 @@ func (l *Load) Extent() Flushed {
 	}
 	return Flushed{
 		Primary: l.primary, Range: ports.KeyRange{Start: l.minKey, End: append(slices.Clip(l.maxKey), 0)},
-		Stores: slices.Clone(l.flush.broadcast.stores), Alive: l.aliveUntil,
+		Stores: slices.Clone(l.flush.broadcast.stores), Alive: l.aliveUntil, NeedsRollbackRecord: l.needsRollbackRecord,
 	}
 }
 
@@ -278,6 +280,7 @@ func (l *Load) afterFlush(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		l.abandon(env, now, l.flush.failure, out)
 	case l.flush.Done():
 		l.flushed, l.state, l.concurrency = l.generation, loadResting, l.flush.fan.Pace()
+		l.needsRollbackRecord = l.needsRollbackRecord || l.flush.common.needsRollbackRecord
 		l.flush.reset()
 		if l.rewrittenAt != 0 {
 			t := l.commonParams()
@@ -382,6 +385,7 @@ func (l *Load) Fingerprint(h *sm.Hash) {
 	h.Uint(l.generation)
 	h.Uint(l.flushed)
 	h.Bool(l.closing)
+	h.Bool(l.needsRollbackRecord)
 	h.Bytes(l.primary)
 	h.Bool(l.primaryLocked)
 	h.Bool(l.primaryPending)

@@ -120,7 +120,7 @@ func TestAbandonedTransactionStopsBlockingGC(t *testing.T) {
 		require.NoError(t, err)
 		require.Empty(t, liveBarriers(ctx, t, db), "a young transaction costs PD nothing")
 		task.Sleep(50 * time.Minute)
-		require.Equal(t, tx.StartTS(), liveBarriers(ctx, t, db)[0].TS)
+		require.Equal(t, tx.StartTS()-1, liveBarriers(ctx, t, db)[0].TS)
 		task.Sleep(15 * time.Minute)
 		require.Empty(t, liveBarriers(ctx, t, db))
 	})

@@ -417,7 +417,7 @@ func TestFailedPipelinedTransactionStopsBlockingGC(t *testing.T) {
 				require.NoError(t, tx.Put([]byte("a"), []byte("1")))
 				require.NoError(t, tx.Flush(ctx))
 				task.Sleep(5 * time.Minute)
-				require.Equal(t, tx.StartTS(), liveBarriers(ctx, t, db)[0].TS)
+				require.Equal(t, tx.StartTS()-1, liveBarriers(ctx, t, db)[0].TS)
 				if end == "cancel" {
 					cancel()
 				} else {
@@ -537,7 +537,7 @@ func TestSlowPipelinedTransactionIsProtectedFromGC(t *testing.T) {
 					require.NoError(t, errorOf(db.Admin().GC(ctx, 10*time.Minute)))
 				}
 				require.NoError(t, errorOf(tx.Get(ctx, []byte("k"))))
-				require.Equal(t, tx.StartTS(), liveBarriers(ctx, t, db)[0].TS)
+				require.Equal(t, tx.StartTS()-1, liveBarriers(ctx, t, db)[0].TS)
 				switch end {
 				case "commit":
 					require.NoError(t, errorOf(tx.Commit(ctx)))
