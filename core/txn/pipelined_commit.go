@@ -302,7 +302,8 @@ func (f *Flushed) fingerprint(h *sm.Hash) {
 func (c *Commit) initPipelined(f *Flushed, after ports.Timestamp) {
 	c.flushed = *f
 	c.writes = writes{keys: [][]byte{f.Primary}, locked: [][]byte{f.Primary}}
-	c.common.primary, c.common.pipelined, c.common.needsRollbackRecord = f.Primary, true, f.NeedsRollbackRecord
+	c.common.primary, c.common.pipelined = f.Primary, true
+	c.common.needsRollbackRecord = c.common.needsRollbackRecord || f.NeedsRollbackRecord
 	if after > c.common.startTS {
 		c.minCommitTS = after + 1
 	}

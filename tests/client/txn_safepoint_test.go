@@ -339,24 +339,22 @@ func TestFlushOfThePrimaryDoesNotUndoACollectedRollback(t *testing.T) {
 	}
 }
 
-func TestRollbackAtTheSafePointIsNotReportedAsFinal(t *testing.T) {
+func TestReportedRollbackStaysFinalAtTheSafePoint(t *testing.T) {
 	t.Parallel()
-	for name, query := range map[string]func(*app.Client, context.Context, app.TxnID) (app.Commit, error){
-		"ResolveOutcome": (*app.Client).ResolveOutcome, "AbortTxn": (*app.Client).AbortTxn,
-	} {
-		t.Run(name, func(t *testing.T) {
+	for kind, opts := range commitKinds {
+		t.Run(kind, func(t *testing.T) {
 			runAtSafePoint(t, gcLifeTimes[1], func(s *safePointScene) {
-				tx := s.begin()
-				s.write(tx, "optimistic")
+				tx := s.begin(opts...)
+				s.write(tx, kind)
 				id, err := tx.ID()
 				require.NoError(s, err)
+				require.Equal(s, app.Aborted, app.OutcomeOf(errorOf(s.other.AbortTxn(s.ctx, id))))
 				s.collect(tx.StartTS())
-				_, queryErr := query(s.other, s.ctx, id)
-				s.collect(tx.StartTS())
-				require.NoError(s, errorOf(tx.Commit(s.ctx)))
-				require.Equal(s, app.Unknown, app.OutcomeOf(queryErr))
-				require.ErrorIs(s, queryErr, app.ErrTooOld)
-				require.NoError(s, errorOf(s.other.ResolveOutcome(s.ctx, id)))
+				require.Equal(s, app.Aborted, app.OutcomeOf(errorOf(tx.Commit(s.ctx))))
+				require.Empty(s, s.stored())
+				_, err = s.other.ResolveOutcome(s.ctx, id)
+				require.Equal(s, app.Unknown, app.OutcomeOf(err))
+				require.ErrorIs(s, err, app.ErrTooOld)
 			})
 		})
 	}
