@@ -18,11 +18,15 @@ import (
 //	idle ──begin──▶ calling ──committed, rolled back, CommitTSExpired, or certainly not applied──▶ decided
 //	                  ├──the deadline, or a permanent error──▶ decided
 //	                  ├──an attempt may have been applied──▶ calling
+//	                  ├──a retry that needs the rollback record──▶ verifying ──safe point──▶ calling, decided
 //	                  └──TxnLockNotFound after such an attempt──▶ verifying ──safe point──▶ decided
 //
 // While an attempt may have been applied, the same request is resent, because its response shows the outcome. A missing
 // lock and commit record prove nothing once GC has passed start_ts, since GC removes commit records, too. Verifying
 // therefore fetches the GC safe point from PD after such a response.
+//
+// If only the rollback record keeps a late request from locking the primary again, a retry could commit that lock after
+// GC has removed the record. Verifying therefore also checks the safe point before such a retry.
 //
 // A permanent error that says nothing about earlier attempts makes the outcome unknown at once, so that the caller has
 // time to query the transaction's status.
@@ -37,7 +41,9 @@ type primaryCommit struct {
 	batchLen int
 	// inFlight is set while a submitted attempt has no result.
 	inFlight bool
-	outcome  knownOutcome
+	// needsCheck is set if an attempt that needs the rollback record was sent since the last check of the safe point.
+	needsCheck bool
+	outcome    knownOutcome
 	// expiredErr is the CommitTSExpired error that ended the attempts at this commit_ts. The outcome is then impossible,
 	// and a new commit_ts may be tried.
 	expiredErr *ports.KeyError `fp:"shared"`
@@ -118,7 +124,34 @@ func (p *primaryCommit) onVerifying(env *sm.Env, ev *ports.Event, out *sm.Effect
 	env.Enter(hopSafePoint)
 	p.safePointCheck.Step(env, ev, out)
 	env.Leave()
+	if p.call.State() == route.Ready {
+		p.afterRetryCheck(env, ev.Now, out)
+		return
+	}
 	p.afterVerifying()
+}
+
+// checkBeforeRetry holds the next attempt back until the GC safe point is known to be below start_ts.
+func (p *primaryCommit) checkBeforeRetry(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	p.state = primaryVerifying
+	env.Enter(hopSafePoint)
+	p.safePointCheck.Start(env, now, p.common.highestSafePoint(), p.common.deadline, out)
+	env.Leave()
+	p.afterRetryCheck(env, now, out)
+}
+
+func (p *primaryCommit) afterRetryCheck(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	switch f := p.safePointCheck.Failure(); {
+	case !p.safePointCheck.Done():
+	case f.Failed():
+		p.fail(f)
+	default:
+		p.state, p.needsCheck = primaryCalling, false
+		env.Enter(hopCall)
+		p.call.Reroute(env, now, out)
+		env.Leave()
+		p.onCallState(env, now, out)
+	}
 }
 
 // commitRecordCollected is the failure text for an outcome that is unknown because of GC.
@@ -154,6 +187,10 @@ func (p *primaryCommit) onCallState(env *sm.Env, now ports.Instant, out *sm.Effe
 	switch p.call.State() {
 	case route.Idle, route.Waiting:
 	case route.Ready:
+		if p.needsCheck && p.common.mayLackRollbackRecord(env, now) {
+			p.checkBeforeRetry(env, now, out)
+			return
+		}
 		p.send(env, now, out)
 	case route.Finished:
 		if replied {
@@ -166,6 +203,7 @@ func (p *primaryCommit) onCallState(env *sm.Env, now ports.Instant, out *sm.Effe
 
 func (p *primaryCommit) send(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	p.batchLen = p.countBatchKeys(env)
+	p.needsCheck = p.common.needsRollbackRecord
 	p.request = ports.CommitRequest{
 		Keys: p.locked[:p.batchLen], Primary: p.common.primary, StartTS: p.common.startTS, CommitTS: p.commitTS,
 		IsPrimary: true,
@@ -304,6 +342,7 @@ func (p *primaryCommit) Fingerprint(h *sm.Hash) {
 	p.call.Fingerprint(h)
 	h.Int(p.batchLen)
 	h.Bool(p.inFlight)
+	h.Bool(p.needsCheck)
 	p.outcome.fingerprint(h)
 	h.KeyError(p.expiredErr)
 	p.failure.Fingerprint(h)

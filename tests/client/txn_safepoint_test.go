@@ -415,3 +415,62 @@ func TestTransactionWithItsOwnHoldCommitsAfterALostReply(t *testing.T) {
 		})
 	}
 }
+
+// The commit requests are lost until GC has removed the rollback record, and a late prewrite has locked the primary
+// again. If the client is cut off from PD as well, its cached safe point is outdated.
+func TestRepeatedCommitDoesNotUndoACollectedRollback(t *testing.T) {
+	t.Parallel()
+	for _, gcLife := range gcLifeTimes {
+		for _, cutOff := range []bool{false, true} {
+			t.Run(fmt.Sprint(gcLife, "/cut off from PD ", cutOff), func(t *testing.T) {
+				runAtSafePoint(t, gcLife, func(s *safePointScene) {
+					tx := s.begin(app.TwoPhaseOnly())
+					s.write(tx, "optimistic")
+					lockAgain := s.holdPrimary(false)
+					partitioned := false
+					stopDropping := s.w.Intercept(ports.VerbCommit, func(x *sim.Exchange) {
+						partitioned = true
+						x.Drop()
+					})
+					s.w.InterceptPD(func(x *sim.PDExchange) {
+						if cutOff && partitioned && x.Client == "client" {
+							x.Drop()
+						}
+					})
+					var err error
+					commit := s.w.Go("commit", func(*sim.Task) { _, err = tx.Commit(s.ctx) })
+					s.await("the commit is sent", func() bool { return partitioned || commit.Done() })
+					require.True(s, partitioned, "%v", err)
+					s.expire()
+					s.collect(tx.StartTS())
+					lockAgain()
+					stopDropping()
+					partitioned = false
+					s.await("the commit returns", commit.Done)
+					require.Empty(s, s.stored())
+					require.ErrorIs(s, err, app.ErrTooOld)
+					require.Equal(s, app.Unknown, app.OutcomeOf(err))
+				})
+			})
+		}
+	}
+}
+
+// The client cannot cache the safe point, so it asks PD before it repeats the commit.
+func TestRepeatedCommitAboveTheSafePointSucceeds(t *testing.T) {
+	t.Parallel()
+	runAtSafePoint(t, gcLifeTimes[0], func(s *safePointScene) {
+		tx := s.begin(app.TwoPhaseOnly(), app.HoldGC())
+		s.write(tx, "optimistic")
+		require.NoError(s, errorOf(tx.ID()))
+		s.collect(tx.StartTS() - 1)
+		lost := 0
+		s.w.Intercept(ports.VerbCommit, func(x *sim.Exchange) {
+			if lost++; lost <= 2 {
+				x.Drop()
+			}
+		})
+		require.NoError(s, errorOf(tx.Commit(s.ctx)))
+		require.Equal(s, "a=1 z=1", s.stored())
+	})
+}
