@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/feed"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -86,4 +88,38 @@ func waitForChange(ctx context.Context, t *Target, r app.KeyRange) error {
 		return errors.Join(fmt.Errorf("the change at %d is not between %d and %d", ts, before, after), err)
 	}
 	return err
+}
+
+// runFeed runs a feed until it has applied the existing pairs. Its key lies outside r, unless r has both candidates.
+func runFeed(ctx context.Context, t *Target, r app.KeyRange) error {
+	key := []byte("\x00\x01")
+	if r.Contains(key) {
+		key = []byte("\xff\x01")
+	}
+	keys := map[string]bool{}
+	apply := func(_ context.Context, _ *app.Txn, changes []app.Change) error {
+		for _, c := range changes {
+			keys[string(c.Key)] = true
+		}
+		return nil
+	}
+	for wait, position := quietWait/10, ports.Timestamp(0); position == 0; wait *= 2 {
+		limited, cancel := t.WithTimeout(ctx, wait)
+		err := feed.Run(limited, t.db, key, r, apply, feed.Options{Existing: true})
+		cancel()
+		if !t.watchable(r) || r.Empty() || r.Contains(key) {
+			return expectError(err, app.ErrMisuse)
+		}
+		if !errors.Is(err, context.DeadlineExceeded) {
+			return err
+		}
+		err = t.db.View(ctx, func(ctx context.Context, s *app.Snapshot) (err error) {
+			position, err = feed.Position(ctx, s, key)
+			return err
+		})
+		if err != nil && !errors.Is(err, app.ErrNotFound) {
+			return err
+		}
+	}
+	return errors.Join(t.expectKeys(r, slices.Sorted(maps.Keys(keys))), feed.Retire(ctx, t.db, key))
 }
