@@ -97,8 +97,8 @@ type commitChecks struct {
 	// that [Txn.ID] has chosen, or nil.
 	locked  buffer.Buffer
 	primary []byte
-	// hasID is set once Txn.ID was called.
-	hasID bool
+	// isQueryable is set if Txn.ID was called before GC had reached the start timestamp.
+	isQueryable bool
 }
 
 // ensureChecks returns the transaction's commitChecks, and allocates them on first use, since most transactions need

@@ -388,6 +388,9 @@ func TestTransactionAtTheSafePointCommits(t *testing.T) {
 						require.Len(s, liveBarriers(s.ctx, s, s.db), 2, "the transaction's hold is at the safe point")
 						disturb(s)
 						s.write(tx, kind)
+						if name == "no fault" {
+							require.NoError(s, errorOf(tx.ID()))
+						}
 						require.NoError(s, errorOf(tx.Commit(s.ctx)))
 						require.Equal(s, "a=1 z=1", s.stored())
 					})
