@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -32,6 +33,9 @@ func TestMain(m *testing.M) {
 		if os.Getenv(unattendedVariable) != "" {
 			os.Args = append(os.Args[:1], unattended(os.Args[1:])...)
 		}
+		if os.Getenv(reportsInterruptVariable) != "" {
+			reportInterrupt()
+		}
 		main()
 	}
 	// By default the race detector makes each child process sleep for a second at exit.
@@ -48,6 +52,16 @@ func TestMain(m *testing.M) {
 		panic(err)
 	}
 	goleak.VerifyTestMain(m)
+}
+
+// reportsInterruptVariable makes a child process call reportInterrupt.
+const reportsInterruptVariable = "TIKVX_TEST_REPORTS_INTERRUPT"
+
+// reportInterrupt prints a line to standard error once the process has caught SIGINT.
+func reportInterrupt() {
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, os.Interrupt)
+	go func() { fmt.Fprintln(os.Stderr, <-signals) }()
 }
 
 // unattendedVariable is the environment variable that makes the program apply [unattended] to its arguments.

@@ -66,7 +66,8 @@ func TestCtrlCStopsAScriptAfterTheCleanup(t *testing.T) {
 	u.expect("", "barriers", "--json")
 }
 
-// The value is larger than a pipe's buffer, so the signal arrives during the command's last write.
+// The value is larger than a pipe's buffer, so the signal arrives during the command's last write. The test reads on
+// only once the command has caught the signal, which the kernel drops if the process exits first.
 func TestCtrlCDuringTheLastWriteStopsAScript(t *testing.T) {
 	t.Parallel()
 	deliverInterrupts()
@@ -75,12 +76,16 @@ func TestCtrlCDuringTheLastWriteStopsAScript(t *testing.T) {
 	u.expect("", "put", "old/1", value)
 	for _, first := range []string{"get old/1", "scan --prefix old/"} {
 		cmd := bashScript(t, `"$0" "$@" `+first+`; "$0" "$@" delete-range --prefix old/ --yes`, "--pd", u.pd)
+		cmd.Env = append(cmd.Env, reportsInterruptVariable+"=1")
 		out, err := cmd.StdoutPipe()
+		require.NoError(t, err)
+		notes, err := cmd.StderrPipe()
 		require.NoError(t, err)
 		require.NoError(t, cmd.Start())
 		_, err = io.ReadFull(out, make([]byte, 4096))
 		require.NoError(t, err)
 		require.NoError(t, syscall.Kill(-cmd.Process.Pid, syscall.SIGINT))
+		require.True(t, bufio.NewScanner(notes).Scan())
 		_, err = io.Copy(io.Discard, out)
 		require.NoError(t, err)
 		require.EqualError(t, cmd.Wait(), "signal: interrupt", first)
