@@ -179,7 +179,7 @@ func (b *Barrier) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		}
 		return
 	case ev.Kind == ports.EventLearn && ev.Fact != nil:
-		b.onFact(ev)
+		b.onFact(env, ev)
 	case ev.Kind == ports.EventCancel && b.closeDeadline == 0:
 		b.onCancel(ev.Now)
 	case ev.Kind == ports.EventTimer && b.timerAt != 0 && ev.Tok.Gen == b.timer:
@@ -224,7 +224,7 @@ func (b *Barrier) onResponse(env *sm.Env, ev *ports.Event, out *sm.Effects) bool
 	return true
 }
 
-func (b *Barrier) onFact(ev *ports.Event) {
+func (b *Barrier) onFact(env *sm.Env, ev *ports.Event) {
 	switch fact := ev.Fact.Value.(type) {
 	case *Need:
 		if b.closeDeadline != 0 {
@@ -232,7 +232,7 @@ func (b *Barrier) onFact(ev *ports.Event) {
 			return
 		}
 		h := holder{id: fact.ID, ts: fact.TS}
-		if fact.Below && h.ts > 1 {
+		if fact.Below && h.ts > max(env.SafePoint.TS, 1) {
 			h.ts, h.below = h.ts-1, true
 		}
 		i, _ := slices.BinarySearchFunc(b.holders, h, compareHolders)
