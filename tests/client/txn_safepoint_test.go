@@ -434,10 +434,8 @@ func TestRepeatedCommitDoesNotUndoACollectedRollback(t *testing.T) {
 					stopDropping := s.w.Intercept(ports.VerbCommit, func(x *sim.Exchange) {
 						partitioned = true
 						x.Drop()
-					})
-					s.w.InterceptPD(func(x *sim.PDExchange) {
-						if cutOff && partitioned && x.Client == "client" {
-							x.Drop()
+						if cutOff {
+							s.w.DelayPD("client", time.Hour)
 						}
 					})
 					var err error
@@ -448,7 +446,7 @@ func TestRepeatedCommitDoesNotUndoACollectedRollback(t *testing.T) {
 					s.collect(tx.StartTS())
 					lockAgain()
 					stopDropping()
-					partitioned = false
+					s.w.DelayPD("client", 0)
 					s.await("the commit returns", commit.Done)
 					require.Empty(s, s.stored())
 					require.ErrorIs(s, err, app.ErrTooOld)
@@ -475,5 +473,19 @@ func TestRepeatedCommitAboveTheSafePointSucceeds(t *testing.T) {
 		})
 		require.NoError(s, errorOf(tx.Commit(s.ctx)))
 		require.Equal(s, "a=1 z=1", s.stored())
+	})
+}
+
+func TestTransactionSharesTheHoldOfASnapshotThatGCHasReached(t *testing.T) {
+	t.Parallel()
+	runAtSafePoint(t, gcLifeTimes[1], func(s *safePointScene) {
+		start, err := s.db.Timestamp(s.ctx)
+		require.NoError(s, err)
+		require.NoError(s, errorOf(s.db.SnapshotAt(start).Hold(s.ctx)))
+		s.collect(start)
+		s.w.SilencePD(time.Minute)
+		ctx, cancel := embed.Context(s.w, time.Second)
+		defer cancel()
+		require.NoError(s, errorOf(s.db.Begin(ctx, app.StartAt(start), app.HoldGC())))
 	})
 }
