@@ -97,7 +97,7 @@ type commitChecks struct {
 	// that [Txn.ID] has chosen, or nil.
 	locked  buffer.Buffer
 	primary []byte
-	// isQueryable is set if Txn.ID was called before GC had reached the start timestamp.
+	// isQueryable is set if Txn.ID was called while the cached GC safe point was below the start timestamp.
 	isQueryable bool
 }
 
