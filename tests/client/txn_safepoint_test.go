@@ -420,10 +420,11 @@ func TestTransactionWithItsOwnHoldCommitsAfterALostReply(t *testing.T) {
 }
 
 // The commit requests are lost until GC has removed the rollback record, and a late prewrite has locked the primary
-// again. If the client is cut off from PD as well, its cached safe point is outdated.
+// again. If the client is cut off from PD as well, its cached safe point is outdated. With a life time of a minute, GC
+// reaches a young transaction in its first round, so no earlier safe point warns the client.
 func TestRepeatedCommitDoesNotUndoACollectedRollback(t *testing.T) {
 	t.Parallel()
-	for _, gcLife := range gcLifeTimes {
+	for _, gcLife := range append([]time.Duration{time.Minute}, gcLifeTimes...) {
 		for _, cutOff := range []bool{false, true} {
 			t.Run(fmt.Sprint(gcLife, "/cut off from PD ", cutOff), func(t *testing.T) {
 				runAtSafePoint(t, gcLife, func(s *safePointScene) {
