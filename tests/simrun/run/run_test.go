@@ -98,6 +98,12 @@ func TestSeedsOfLongRetries(t *testing.T) {
 	}
 }
 
+// PD's clock jumps at a transaction's start, and no client queries PD until after the transaction's prewrite. Its
+// heartbeats must be checked against its true age.
+func TestSeedOfClockJumpBeforeIdlePD(t *testing.T) {
+	require.Empty(t, run.Seed(20270105350, nil).Wrong)
+}
+
 // TestSeedsOfBulk runs large transactions, which few of the first seeds have. Its seeds cover region changes, all
 // faults, and runs in which no step may fail.
 func TestSeedsOfBulk(t *testing.T) {
