@@ -131,6 +131,8 @@ func keyErrorToProto(k *ports.KeyError) *kvrpcpb.KeyError {
 		e.PrimaryMismatch = &kvrpcpb.PrimaryMismatch{LockInfo: lockToProto(&k.Lock)}
 	case ports.KeyTxnLockNotFound:
 		e.TxnLockNotFound = &kvrpcpb.TxnLockNotFound{Key: k.Key}
+		// TiKV also sends a retryable error, which is all that client-go reads (tikv: src/storage/errors.rs).
+		e.Retryable = "Error(Txn(Error(Mvcc(Error(TxnLockNotFound)))))"
 	case ports.KeyRetryable:
 		e.Retryable = k.Text
 	case ports.KeyAbort:
