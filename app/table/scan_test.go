@@ -58,7 +58,9 @@ var loopBodies = map[string]func(r, last rec, ahead string) txnFunc{
 	},
 	"delete":          func(r, _ rec, _ string) txnFunc { return del(everyIndex, r.ID) },
 	"delete the last": func(_, last rec, _ string) txnFunc { return del(everyIndex, last.ID) },
-	"change the last": func(_, last rec, _ string) txnFunc { return put(everyIndex, rec{ID: last.ID, N: 1}) },
+	"change the last": func(_, last rec, _ string) txnFunc {
+		return update(everyIndex, ids.Key(last.ID), func(r *rec) { *r = rec{ID: last.ID, N: 1} })
+	},
 }
 
 // Only a sample of the combinations runs without TIKVX_FULL_SIZE.
