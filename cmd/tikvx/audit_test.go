@@ -102,6 +102,7 @@ func TestAuditRejectsInvalidInput(t *testing.T) {
 		require.Contains(t, stderr, c.want)
 		require.Equal(t, 1, strings.Count(stderr, "\n"))
 	}
+	defaultCluster(t)
 	status, _, stderr := call(t, "put", "k", "1", "--record", filepath.Join(t.TempDir(), "no", "folder"))
 	require.Equal(t, 2, status)
 	require.Contains(t, stderr, "--record: ")

@@ -93,7 +93,7 @@ func TestAdviceAfterAFailedRestoreCanSucceed(t *testing.T) {
 		`--mix-kinds.*pipe tikvx backup export`: {Name: "the export", Err: dump.ErrKind},
 		`only transactional keys\)$`:            {Err: onlyRaw},
 	} {
-		require.Regexp(t, advice, explain(explainLoad(err), "tikvx backup restore", false))
+		require.Regexp(t, advice, explain(explainLoad(err), "tikvx backup restore"))
 	}
 }
 

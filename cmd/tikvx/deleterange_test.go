@@ -110,12 +110,12 @@ func TestInterruptedPromptChangesNothing(t *testing.T) {
 		err := asking.confirm(ctx, "delete")
 		require.Equal(t,
 			"nothing was changed: the confirmation was not given within --timeout (see tikvx delete-range --help)",
-			explain(err, "tikvx delete-range", false))
+			explain(err, "tikvx delete-range"))
 
 		ctx, interrupt := context.WithCancel(t.Context())
 		interrupt()
 		err = asking.confirm(ctx, "delete")
-		require.Equal(t, "nothing was changed: context canceled (interrupted)", explain(err, "tikvx delete-range", false))
+		require.Equal(t, "nothing was changed: context canceled (interrupted)", explain(err, "tikvx delete-range"))
 	})
 }
 
@@ -123,6 +123,6 @@ func TestInterruptedPromptChangesNothing(t *testing.T) {
 func TestUnfinishedJobCanBeRepeated(t *testing.T) {
 	err := &tikvx.Error{Op: "job", Code: tikvx.ErrUnavailable, Outcome: tikvx.Unknown}
 	for _, command := range []string{"delete-range", "destroy-range", "locks", "split"} {
-		require.Contains(t, explain(err, "tikvx "+command, false), "(it may be partly done: run the command again to finish)")
+		require.Contains(t, explain(err, "tikvx "+command), "(it may be partly done: run the command again to finish)")
 	}
 }

@@ -30,7 +30,7 @@ func TestDefaultTimeoutIsNamedByItsFlag(t *testing.T) {
 			func(ctx context.Context, tx *tikvx.Txn) error { return errors.Join(tx.Put(key, key), tx.Flush(ctx)) },
 		} {
 			err := db.Update(t.Context(), fn, tikvx.Pipelined())
-			require.Contains(t, explain(err, "tikvx load", false), "deadline passed (--timeout is 1s)")
+			require.Contains(t, explain(err, "tikvx load"), "deadline passed (--timeout is 1s)")
 		}
 	})
 }
@@ -49,21 +49,21 @@ func TestWatchBehindGCNamesFlagsInPlaceOfCalls(t *testing.T) {
 		}
 		require.ErrorContains(t, err, "Client.Timestamp")
 		require.Equal(t, "watch: too old: garbage collection has passed the timestamp "+
-			"(give a later --since, or add --snapshot to begin with the current pairs)", explain(err, "tikvx watch", false))
+			"(give a later --since, or add --snapshot to begin with the current pairs)", explain(err, "tikvx watch"))
 	})
 }
 
 func TestStoreThatForcesDeflateIsNotTakenForDown(t *testing.T) {
 	for _, op := range []string{"get", "ping"} {
 		err := &tikvx.Error{Code: tikvx.ErrUnavailable, Op: op, Outcome: tikvx.NotApplied}
-		require.Contains(t, explain(err, "tikvx "+op, false), "stores up")
+		require.Contains(t, explain(err, "tikvx "+op), "stores up")
 		err.Detail = "set its server.grpc-compression-type to gzip or none"
-		require.NotContains(t, explain(err, "tikvx "+op, false), "stores up")
+		require.NotContains(t, explain(err, "tikvx "+op), "stores up")
 	}
 }
 
 func TestRateLimitOfPDIsNotTakenForAnOutage(t *testing.T) {
 	err := &tikvx.Error{Code: tikvx.ErrUnavailable, Op: "open", Outcome: tikvx.NotApplied}
 	err.Detail = "PD: [PD:server:ErrRateLimitExceeded]rate limit exceeded"
-	require.Contains(t, explain(err, "tikvx get", false), "(PD limits the rate of requests")
+	require.Contains(t, explain(err, "tikvx get"), "(PD limits the rate of requests")
 }

@@ -198,5 +198,5 @@ func TestFormatDuration(t *testing.T) {
 // After an unknown outcome of a GC round, the hint is to repeat it, not to read first.
 func TestUnfinishedGCCanBeRepeated(t *testing.T) {
 	err := &tikvx.Error{Op: "GC", Code: tikvx.ErrUnavailable, Outcome: tikvx.Unknown}
-	require.Contains(t, explain(err, "tikvx gc", false), "(a GC round can be repeated at any time)")
+	require.Contains(t, explain(err, "tikvx gc"), "(a GC round can be repeated at any time)")
 }

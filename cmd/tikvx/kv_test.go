@@ -59,23 +59,14 @@ func TestRawPutSetsTTL(t *testing.T) {
 	require.NoError(t, db.Close(t.Context()))
 }
 
-// Without --pd each command runs on its own simulated cluster, and prints a note about it.
-func TestClusterIsSimulatedWithoutPD(t *testing.T) {
-	const hint = "tikvx: neither --pd nor TIKVX_PD is set: " +
-		"the command ran on an empty simulated cluster, whose data is now discarded\n"
-	for _, raw := range [][]string{nil, {"--raw"}} {
-		for _, args := range [][]string{{"put", "k", "v"}, {"del", "k"}, {"scan"}} {
-			status, out, stderr := call(t, append(args, raw...)...)
-			require.Zero(t, status, stderr)
-			require.Empty(t, out)
-			require.Equal(t, hint, stderr)
-		}
-		status, _, stderr := call(t, append([]string{"get", "k"}, raw...)...)
-		require.Equal(t, 1, status)
-		require.Equal(t, "tikvx: key not found (without --pd and TIKVX_PD the cluster is simulated and empty)\n", stderr)
+// A command without a cluster must not succeed, nor exit with the status of a missing key.
+func TestCommandsNeedACluster(t *testing.T) {
+	for _, line := range []string{"put k v", "put k v --raw", "del k", "get k", "scan", "shell"} {
+		status, out, stderr := callWith(t, "put k v\ncommit\n", strings.Fields(line)...)
+		require.Equal(t, statusUsage, status, line)
+		require.Empty(t, out, line)
+		require.Regexp(t, `^tikvx: no cluster is named: .*--pd.*"tikvx serve".*\n$`, stderr, line)
 	}
-	_, _, stderr := call(t, "scan", "--ca", "ca.pem")
-	require.Equal(t, "tikvx: --ca ignored: the cluster is simulated\n"+hint, stderr)
 }
 
 // TIKVX_PD selects the cluster if --pd is not set.

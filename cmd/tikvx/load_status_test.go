@@ -37,6 +37,6 @@ func TestAdviceAfterPartialLoadCanSucceed(t *testing.T) {
 		`--overwrite.*\(.*remove the cause`:                  &dump.NotEmptyError{},
 		`were written \(.*run the command again`:             &tikvx.Error{Code: tikvx.ErrUnavailable, Op: "commit"},
 	} {
-		require.Regexp(t, advice, explain(explainLoad(&dump.LoadError{Written: 2, Err: cause}), "tikvx load", false))
+		require.Regexp(t, advice, explain(explainLoad(&dump.LoadError{Written: 2, Err: cause}), "tikvx load"))
 	}
 }

@@ -55,7 +55,7 @@ func TestLocksAndVersionsCommands(t *testing.T) {
 
 func TestWaitForLockPointsToLocksCommand(t *testing.T) {
 	err := &tikvx.Error{Code: tikvx.ErrUnavailable, Op: "commit", Outcome: tikvx.Aborted}
-	require.Contains(t, explain(err, "tikvx put", false), "leader election")
+	require.Contains(t, explain(err, "tikvx put"), "leader election")
 	err.Awaited.Holder = 7
-	require.Contains(t, explain(err, "tikvx put", false), `waited for the lock of transaction 7 ("tikvx locks" shows`)
+	require.Contains(t, explain(err, "tikvx put"), `waited for the lock of transaction 7 ("tikvx locks" shows`)
 }

@@ -110,6 +110,12 @@ func cluster(t *testing.T, cfg sim.Config) string {
 	return c.PD()
 }
 
+// defaultCluster serves a simulated cluster for the test's commands that have no --pd.
+func defaultCluster(t *testing.T) {
+	t.Helper()
+	t.Setenv(endpointsVariable, cluster(t, sim.Config{}))
+}
+
 // cli runs commands against one cluster.
 type cli struct {
 	t         *testing.T
@@ -145,7 +151,7 @@ func TestErrorsAreOneLineWithHint(t *testing.T) {
 		"leases k":                           `2 ^usage: .*; select keys with --prefix \(see`,
 		"demo now":                           `2 ^usage: tikvx demo \[flags\] \(see`,
 		"serve now":                          `2 ^usage: tikvx serve \[flags\] \(see`,
-		"ping":                               `2 ^no cluster is named: give PD's address with --pd or in TIKVX_PD \(see`,
+		"ping":                               `2 ^no cluster is named: give PD's address with --pd or in TIKVX_PD; `,
 		"ping --pd " + down:                  `3 ^open: unavailable: .*refused.*\(is PD running there\?`,
 		"zebra k":                            `2 ^unknown command "zebra" \(see tikvx --help\)$`,
 		"gett k":                             `2 ^unknown command "gett"; did you mean get\?`,
@@ -156,11 +162,8 @@ func TestErrorsAreOneLineWithHint(t *testing.T) {
 		"scan --sample 2 --raw":              `2 ^--sample and --raw cannot be used together`,
 		"scan --limit 0":                     `2 ^--limit must be positive; --all`,
 		"scan --limit 5 --all":               `2 ^--limit and --all cannot be used together \(see`,
-		"scan --from b --to a":               `2 ^--from and --to: end before start \(see`,
 		"help zebra":                         `2 ^unknown command "zebra" \(see tikvx help --help\)$`,
 		"help gett":                          `2 ^unknown command "gett"; did you mean get\?`,
-		"get --key-format hex 0x":            `2 ^KEY: empty \(see`,
-		"put k --value-format hex 0x":        `2 ^VALUE: empty; --allow-empty allows it \(see`,
 		"completion csh":                     `2 ^unknown shell "csh"`,
 		"completion bash twice":              `2 ^usage: tikvx completion bash`,
 		"scan --prefix a --to b":             `2 ^--prefix cannot be used with --from or --to \(see`,
@@ -170,12 +173,18 @@ func TestErrorsAreOneLineWithHint(t *testing.T) {
 		"serve --listen 2379":                `2 ^--listen "2379" is not host:port \(see`,
 		"serve --listen :2379":               `2 ^--listen names no specific host`,
 		"serve --stores 0":                   `2 ^--stores must be positive`,
-		"get k --timeout 1ns":                `3 ^.*: unavailable: deadline passed.*\(are all stores up\?`,
 		"get k --timeout -1s":                `2 ^--timeout is negative; use 0 for no limit`,
-		"get k --pd=":                        `2 ^--pd is empty; leave it out for a simulated cluster \(see`,
+		"get k --pd=":                        `2 ^--pd is empty \(see`,
 		"get k --pd " + down + ",":           `2 ^--pd has an empty endpoint \(see`,
 		"get k --timeout 300ms --pd " + down: `3 ^open: unavailable: .*` + down + `.*\(is PD running there\?`,
 		"gc --keep 1h --timeout 300ms --pd " + down: `3 ^open: unavailable: .*\(is PD running there\?`,
+	})
+	defaultCluster(t)
+	requireErrors(t, map[string]string{
+		"scan --from b --to a":        `2 ^--from and --to: end before start \(see`,
+		"get --key-format hex 0x":     `2 ^KEY: empty \(see`,
+		"put k --value-format hex 0x": `2 ^VALUE: empty; --allow-empty allows it \(see`,
+		"get k --timeout 1ns":         `3 ^.*: unavailable: deadline passed`,
 	})
 }
 
@@ -227,21 +236,23 @@ func requireErrors(t *testing.T, cases map[string]string) {
 }
 
 func TestHintsMatchErrors(t *testing.T) {
-	explained := func(err error, simulated bool) string { return explain(err, "tikvx get", simulated) }
+	explained := func(err error) string { return explain(err, "tikvx get") }
 	unknown := &tikvx.Error{Code: tikvx.ErrUnavailable, Op: "put", Outcome: tikvx.Unknown}
-	require.Contains(t, explained(unknown, true), "put: unavailable; outcome unknown (the write may have happened")
+	require.Contains(t, explained(unknown), "put: unavailable; outcome unknown (the write may have happened")
 	large := &tikvx.Error{
 		Code: tikvx.ErrTooLarge, Op: "put", Outcome: tikvx.Aborted, Argument: "transaction", Size: 7, Limit: 5,
 	}
-	require.Equal(t, "put: too large (transaction): 7 bytes, limit 5; split the transaction", explained(large, false))
+	require.Equal(t, "put: too large (transaction): 7 bytes, limit 5; split the transaction", explained(large))
+	late := &tikvx.Error{Code: tikvx.ErrUnavailable, Op: "get", Outcome: tikvx.Aborted}
+	require.Contains(t, explained(late), "(are all stores up?")
 	lock := &tikvx.Error{Code: tikvx.ErrUnsupported, Op: "get", Outcome: tikvx.Aborted}
-	require.Contains(t, explained(lock, true), "(another program left a lock")
+	require.Contains(t, explained(lock), "(another program left a lock")
 	old := &tikvx.Error{Code: tikvx.ErrUnsupported, Op: "get", Text: "the server is too old for this"}
-	require.NotContains(t, explained(old, false), "lock")
+	require.NotContains(t, explained(old), "lock")
 	internal := &tikvx.Error{Code: tikvx.ErrInternal, Op: "get", Outcome: tikvx.Aborted}
-	require.Equal(t, "get: internal error", explained(internal, false))
-	require.Equal(t, "audit: get: internal error", explained(fmt.Errorf("audit: %w", internal), false))
-	require.Equal(t, "open: context canceled (interrupted)", explained(fmt.Errorf("open: %w", context.Canceled), false))
+	require.Equal(t, "get: internal error", explained(internal))
+	require.Equal(t, "audit: get: internal error", explained(fmt.Errorf("audit: %w", internal)))
+	require.Equal(t, "open: context canceled (interrupted)", explained(fmt.Errorf("open: %w", context.Canceled)))
 }
 
 func TestErrorsMapToExitStatuses(t *testing.T) {

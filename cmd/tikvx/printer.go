@@ -41,15 +41,6 @@ func (p *printer) check() error {
 	return nil
 }
 
-// writesFile reports whether --output names a regular file, and not standard output, a pipe or a device.
-func (p *printer) writesFile() bool {
-	if p.path == "" || p.path == "-" {
-		return false
-	}
-	isFile, _ := statOutput(p.path)
-	return isFile
-}
-
 // open opens the output. It is called only once there is a result, so that a failed command creates no file.
 func (p *printer) open(t *target) error {
 	out := t.out

@@ -37,6 +37,7 @@ func TestEveryFlagKeepsOrReportsARepeatedValue(t *testing.T) {
 }
 
 func TestRepeatedFlagChangesOnlyStandardError(t *testing.T) {
+	defaultCluster(t)
 	const warning = " is repeated with different values; only the last one is used\n"
 	for line, want := range map[string]string{
 		"--timeout 1m put k v --timeout 2m":                                           "tikvx: warning: --timeout" + warning,

@@ -29,13 +29,13 @@ func startCollector(
 		err := db.Admin().ServeGC(ctx, lifetime, tikvx.OnRound(func(r tikvx.GCReport, err error) {
 			switch {
 			case err != nil:
-				t.note("a GC round failed and will be repeated: %s", explain(err, "tikvx serve", false))
+				t.note("a GC round failed and will be repeated: %s", explain(err, "tikvx serve"))
 			case r.BlockedBy != "":
 				t.note("GC is held back by %s", r.BlockedBy)
 			}
 		}))
 		if ctx.Err() == nil {
-			t.note("garbage collection has stopped: %s", explain(err, "tikvx serve", false))
+			t.note("garbage collection has stopped: %s", explain(err, "tikvx serve"))
 		}
 	})
 	return func() {

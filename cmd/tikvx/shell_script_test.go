@@ -115,6 +115,7 @@ func TestShellAcceptsQuotesAfterBracketsThatAreNoJSON(t *testing.T) {
 }
 
 func TestShellWarnsIfEscapesBreakJSON(t *testing.T) {
+	defaultCluster(t)
 	for word, warnings := range map[string]int{
 		`'{"title":"the \"big\" sale"}'`: 1, `'["a\nb"]'`: 1, `'{"dir":"C:\\x"}'`: 1, `'["it\'s \"a\""]'`: 1,
 		`'"a\tb"'`: 1, `'["\u0000"]'`: 1,
@@ -127,6 +128,7 @@ func TestShellWarnsIfEscapesBreakJSON(t *testing.T) {
 }
 
 func TestWordsOfShell(t *testing.T) {
+	defaultCluster(t)
 	for script, want := range map[string]string{
 		`put "a b" 'c "d"\n'`:              `a b	c "d"\n`,
 		`put "ab cd"	\\x41\x00`:            `ab cd	\\x41\x00`,
@@ -147,10 +149,10 @@ func TestWordsOfShell(t *testing.T) {
 		`put k --value-format "hex" 41`:    `k	A`,
 		`put ("a\x00") 1` + "\n" + `put ("a") 2` + "\n" + `delete-range --prefix=("a")`: `("a\x00")	1`,
 	} {
-		status, out, stderr := callWith(t, script+"\nscan\ncommit", "shell")
+		status, out, stderr := callWith(t, script+"\nscan\nrollback", "shell")
 		require.Zero(t, status, stderr)
 		require.Equal(t, want+"\n", out, script)
-		require.Regexp(t, `^tikvx: neither --pd nor TIKVX_PD is set: this is a simulated cluster[^\n]*\n$`, stderr)
+		require.Empty(t, stderr)
 	}
 	_, out, stderr := callWith(t, "put (1,2) a\nput (2) b\nscan --limit 1\nhelp\nhelp scan\nrollback", "shell")
 	require.Contains(t, stderr, "add --after (1, 2);")
@@ -159,6 +161,7 @@ func TestWordsOfShell(t *testing.T) {
 }
 
 func TestShellWarnsOfQuotesWithTwoMeanings(t *testing.T) {
+	defaultCluster(t)
 	for line, want := range map[string]struct{ out, warning string }{
 		`put a"b c"d v`:     {`ab cd	v`, "line 2: word 2: the quotes inside it are dropped"},
 		`put k "a"'b'`:      {`k	ab`, "line 2: word 3: the quotes inside it are dropped"},
@@ -166,7 +169,7 @@ func TestShellWarnsOfQuotesWithTwoMeanings(t *testing.T) {
 		`put '("a")' v`:     {`"(\"a\")"	v`, "line 2: KEY looks like a tuple"},
 		`put k '"a"'`:       {`k	"a"`, "a printed key or value has quotes"},
 	} {
-		status, out, stderr := callWith(t, "begin\n"+line+"\nscan\nscan\ncommit", "shell")
+		status, out, stderr := callWith(t, "begin\n"+line+"\nscan\nscan\nrollback", "shell")
 		require.Zero(t, status, stderr)
 		require.Equal(t, strings.Repeat(want.out+"\n", 2), out)
 		require.Equal(t, 1, strings.Count(stderr, "warning: "+want.warning), stderr)

@@ -174,8 +174,8 @@ func TestCtrlCEndsOnlyTheLineOrCommand(t *testing.T) {
 }
 
 func TestShellCompletesAndRecallsLines(t *testing.T) {
-	s := startShell(t)
-	require.Contains(t, s.text(), "this is a simulated cluster")
+	s := startShell(t, "--pd", cluster(t, sim.Config{}))
+	require.Contains(t, s.text(), "connected to cluster")
 	s.send("pu\t", "put ")
 	s.send("k value\r", idlePrompt)
 	s.send("de\t", "del")
@@ -191,7 +191,7 @@ func TestShellCompletesAndRecallsLines(t *testing.T) {
 
 func TestShellEndsAtHangup(t *testing.T) {
 	deliverHangups(t)
-	s := startShell(t)
+	s := startShell(t, "--pd", cluster(t, sim.Config{}))
 	s.send("begin\r", txnPrompt)
 	require.NoError(t, s.cmd.Process.Signal(syscall.SIGHUP))
 	s.send("", "rolled back")
