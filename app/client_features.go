@@ -41,13 +41,13 @@ func (c *Client) knowsFeatures(f ports.Features) bool {
 // checkFeatures returns ErrUnsupported if a store is too old for the features f, since such a store would execute the
 // write with other semantics, or crash. A positive result is cached; for the patchFeatures, see [versionReport].
 func (c *Client) checkFeatures(ctx context.Context, op string, f ports.Features) error {
-	if c.features == nil || c.knowsFeatures(f) {
+	if c.knowsFeatures(f) {
 		return nil
 	}
 	report := &versionReport{expires: c.driver.Now().Add(versionTTL), stores: c.driver.Views().Stores}
 	ctx, cancel := c.settings.limitToDefault(ctx, c.settings.timeout)
 	defer cancel()
-	lacking, err := c.features.Lacking(ctx, f)
+	lacking, err := c.placement.Lacking(ctx, f)
 	switch {
 	case lacking != "":
 		e := newError(op, ErrUnsupported, "", lacking)
@@ -75,7 +75,7 @@ const versionTimeout = time.Second
 // must be known to support them. They are unsafe with PD's timestamp service: reads of another keyspace group can raise
 // a store's max_ts above this group's timestamps, and the store would choose a commit_ts that later reads miss.
 func (c *Client) canFastCommit(ctx context.Context) bool {
-	return c.settings.fastCommits && !hasTimestampService(c.oracle) &&
+	return c.settings.fastCommits && !c.oracle.HasTimestampService() &&
 		c.hasFeature(ctx, ports.FeatureFastCommits, &c.noFastCommits)
 }
 
@@ -90,7 +90,7 @@ func (c *Client) hasFeature(ctx context.Context, f ports.Features, lacking *atom
 	if lacking.Load() {
 		return false
 	}
-	if c.features == nil || c.knowsFeatures(f) {
+	if c.knowsFeatures(f) {
 		return true
 	}
 	ctx, cancel := c.settings.limitToDefault(ctx, versionTimeout)
@@ -100,20 +100,13 @@ func (c *Client) hasFeature(ctx context.Context, f ports.Features, lacking *atom
 	return err == nil
 }
 
-// hasTimestampService reports whether the oracle's timestamps currently come from PD's separate timestamp (TSO)
-// service.
-func hasTimestampService(o ports.Oracle) bool {
-	source, ok := o.(ports.TimestampServiceSource)
-	return ok && source.HasTimestampService()
-}
-
 // checkTimestampService rejects settings that are unsafe with PD's timestamp service. It fetches one timestamp to find
 // the keyspace group. If that request fails, or the host cannot block, the client opens anyway: the driver applies the
 // same check to every timestamp.
 func checkTimestampService(ctx context.Context, p *Ports, s *clientSettings) error {
 	const op = "open"
 	switch {
-	case !hasTimestampService(p.Oracle):
+	case !p.Oracle.HasTimestampService():
 		return nil
 	case s.knobs.FromTiDB:
 		return misuse(op, "WithTiDBOrigin",

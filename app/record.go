@@ -53,13 +53,7 @@ func (c *Client) openRecord(o recordOption) *record.Log {
 	}
 	return record.NewLog(record.Config{
 		To: o.writer, Share: share, Prefix: c.codec(key.Txn).Prefix(), Newest: c.driver.Reached,
-		Direct: c.settings.host.Direct,
-		Cluster: func() uint64 {
-			if c.cluster == nil {
-				return 0
-			}
-			return c.cluster.ClusterID()
-		},
+		Direct: c.settings.host.Direct, Cluster: c.placement.ClusterID,
 		Failed: func(err error) {
 			if c.settings.logger != nil {
 				c.settings.logger.LogAttrs(context.Background(), slog.LevelWarn, "the record for audits is incomplete",

@@ -42,10 +42,9 @@ func (s KeyspaceState) String() string {
 	return "unknown"
 }
 
-// KeyspaceUser is notified of the keyspace that a client uses. A [Placement] may implement KeyspaceUser; that
-// Placement's [Oracle] and [SafePointSource] then respond for that keyspace. Stores drop data by the cluster's safe
-// point, so for a keyspace with [Keyspace.OwnGC] the reported safe point is the maximum of the cluster's and the
-// keyspace's.
+// KeyspaceUser is the part of a [Placement] that is notified of the keyspace that a client uses. The Placement and its
+// [Oracle] then respond for that keyspace. Stores drop data by the cluster's safe point, so for a keyspace with
+// [Keyspace.OwnGC] the reported safe point is the maximum of the cluster's and the keyspace's.
 type KeyspaceUser interface {
 	// UseKeyspace is called once, before any request other than the lookup of the keyspace itself.
 	UseKeyspace(k Keyspace)

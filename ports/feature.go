@@ -41,8 +41,7 @@ const (
 	FeatureWatches
 )
 
-// FeatureSource reports the features that the cluster's stores are too old for. A [Placement] may implement
-// FeatureSource. If the Placement does not, all stores are assumed to have all features.
+// FeatureSource is the part of a [Placement] that reports the features that the cluster's stores are too old for.
 type FeatureSource interface {
 	// Lacking returns a short description of a feature in f that some store lacks, with the store's version. It returns ""
 	// if all stores have the features. That result is final, except for [FeatureSharedLocks] and

@@ -39,9 +39,17 @@ type Query struct {
 	Keys [][]byte
 }
 
-// Placement looks up region and store metadata in PD. Every call results in exactly one [EventPlaced] or [EventRefused]
-// with the call's token. The query is borrowed until the call returns. Results may be stale, and a list of regions may
-// have gaps.
+// Placement is all that a client needs from PD, apart from timestamps. To change one call, embed a Placement in a type
+// that overrides the method.
 type Placement interface {
+	// Ask looks up region and store metadata. Every call results in exactly one [EventPlaced] or [EventRefused] with the
+	// call's token. The query is borrowed until the call returns. Results may be stale, and a list of regions may have
+	// gaps.
 	Ask(q *Query, deadline Instant, tok Tok, sink Sink)
+	SafePointSource
+	FeatureSource
+	ClusterSource
+	KeyspaceUser
+	Admin
+	ServiceGC
 }

@@ -6,8 +6,7 @@ import "time"
 // advancing the txn safe point and advancing the GC safe point (TiDB: 100 s).
 const SafePointAge = 90 * time.Second
 
-// SafePointSource reports the progress of garbage collection. A [Placement] may implement SafePointSource. If the
-// Placement does not, the client does not check reads and commits against the safe point.
+// SafePointSource is the part of a [Placement] that reports the progress of garbage collection.
 //
 // Every call results in exactly one [EventPlaced] or [EventRefused] with the call's token. The event's TS is the safe
 // point: reads below it are no longer allowed.

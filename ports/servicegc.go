@@ -4,9 +4,8 @@ package ports
 // the name (PD: pkg/utils/keypath, GCWorkerServiceSafePointID).
 const GCWorker = "gc_worker"
 
-// ServiceGC provides the calls for garbage collection on a PD without GC states, such as release 8.5. They cover
-// service safe points, the GC safe point, and the keys that TiDB keeps in PD's etcd. A [Placement] may implement
-// ServiceGC. If the Placement does not, GC barriers and garbage collection need a PD with GC states.
+// ServiceGC is the part of a [Placement] for garbage collection on a PD without GC states, such as release 8.5. It
+// covers service safe points, the GC safe point, and the keys that TiDB keeps in PD's etcd.
 //
 // ServiceGC takes the requests for which [AdminKind.ServiceGC] is true, and responds like [Admin]. Each request is one
 // atomic step in PD. The steps are safe only in the order in which core/gc sends them.

@@ -1,5 +1,4 @@
-// Package pd is the client of the Placement Driver. It implements [ports.Oracle], [ports.Placement], [ports.Admin],
-// [ports.SafePointSource] and [ports.FeatureSource].
+// Package pd is the client of the Placement Driver. It implements [ports.Oracle] and [ports.Placement].
 //
 // The package servicediscovery of PD's client library finds PD's members and leader, over connections that this package
 // creates. This package gets timestamps over its own TSO stream, and everything else with unary calls on those
@@ -86,8 +85,7 @@ type Config struct {
 // Dialer makes connections. Its DialContext method works like that of net.Dialer, and is called with the network "tcp".
 type Dialer = dial.Dialer
 
-// Client implements [ports.Oracle], [ports.Placement], [ports.Admin],
-// [ports.SafePointSource] and [ports.FeatureSource]. Safe for concurrent use.
+// Client implements [ports.Oracle] and [ports.Placement]. Safe for concurrent use.
 type Client struct {
 	members    *members
 	cancel     context.CancelFunc
@@ -101,12 +99,8 @@ type Client struct {
 }
 
 var (
-	_ ports.Oracle          = (*Client)(nil)
-	_ ports.Placement       = (*Client)(nil)
-	_ ports.Admin           = (*Client)(nil)
-	_ ports.SafePointSource = (*Client)(nil)
-	_ ports.FeatureSource   = (*Client)(nil)
-	_ ports.KeyspaceUser    = (*Client)(nil)
+	_ ports.Oracle    = (*Client)(nil)
+	_ ports.Placement = (*Client)(nil)
 )
 
 // Open connects to PD, and gives up when ctx is done. It returns an [EndpointError] if an endpoint is malformed, if the

@@ -30,6 +30,11 @@ func (s *fakeSafePoints) SafePoint(_ ports.Instant, tok ports.Tok, sink ports.Si
 	time.AfterFunc(time.Second, func() { sink.Post(ev) })
 }
 
+// AdministerServiceGC responds like a PD whose etcd is not accessible.
+func (s *fakeSafePoints) AdministerServiceGC(_ *ports.AdminRequest, _ ports.Instant, tok ports.Tok, sink ports.Sink) {
+	sink.Post(ports.Event{Kind: ports.EventRefused, Tok: tok, Cause: ports.Cause{Kind: ports.CauseUnimplemented}})
+}
+
 // readAll runs n concurrent reads at timestamp 5, and counts their failure codes.
 func readAll(t *testing.T, d *Driver, n int) map[sm.FailureCode]int {
 	pool := NewPool[read.Get](d, key.Codec{Mode: key.Txn})
@@ -73,26 +78,23 @@ func TestSafePointQueriesAreShared(t *testing.T) {
 
 // If PD provides no GC safe point, all reads succeed and one warning is logged.
 func TestMissingSafePointIsLoggedOnce(t *testing.T) {
-	for _, implemented := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
-			f := &fakePorts{Timers: &clock{time.Now()}}
-			f.submit = func(r request) {
-				r.sink.Post(ports.Event{Kind: ports.EventReply, Tok: r.tok, Reply: &ports.GetReply{}})
-			}
-			cfg := Config{Network: f, Oracle: f, Placement: f, Timers: f, Knobs: sm.DefaultKnobs(), LetPanic: true}
-			if implemented {
-				cfg.Placement = &fakeSafePoints{fakePorts: f, response: ports.Event{
-					Kind: ports.EventRefused, Cause: ports.Cause{Kind: ports.CauseUnimplemented},
-				}}
-			}
-			var text sharedLog
-			cfg.Logger = slog.New(slog.NewTextHandler(&text, nil))
-			d := New(cfg)
-			for range 3 {
-				require.Equal(t, map[sm.FailureCode]int{sm.FailNone: 4}, readAll(t, d, 4))
-			}
-			closeDriver(t, d)
-			require.Equal(t, 1, strings.Count(text.String(), "safe point"), text.String())
+	synctest.Test(t, func(t *testing.T) {
+		f := &fakePorts{Timers: &clock{time.Now()}}
+		f.submit = func(r request) {
+			r.sink.Post(ports.Event{Kind: ports.EventReply, Tok: r.tok, Reply: &ports.GetReply{}})
+		}
+		s := &fakeSafePoints{fakePorts: f, response: ports.Event{
+			Kind: ports.EventRefused, Cause: ports.Cause{Kind: ports.CauseUnimplemented},
+		}}
+		var text sharedLog
+		d := New(Config{
+			Network: f, Oracle: f, Placement: s, Timers: f, Knobs: sm.DefaultKnobs(), LetPanic: true,
+			Logger: slog.New(slog.NewTextHandler(&text, nil)),
 		})
-	}
+		for range 3 {
+			require.Equal(t, map[sm.FailureCode]int{sm.FailNone: 4}, readAll(t, d, 4))
+		}
+		closeDriver(t, d)
+		require.Equal(t, 1, strings.Count(text.String(), "safe point"), text.String())
+	})
 }

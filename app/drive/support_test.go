@@ -44,6 +44,8 @@ func (r request) reply() {
 
 // fakePorts implements the network, oracle and placement ports. By default one store serves one region with all keys.
 type fakePorts struct {
+	// Placement is nil. It stands for the calls that the driver's tests do not make.
+	ports.Placement
 	ports.Timers
 	// submit, if not nil, handles each request. Otherwise requests are held until take is called.
 	submit func(request)
@@ -99,6 +101,13 @@ func (f *fakePorts) Timestamp(_ ports.Instant, tok ports.Tok, sink ports.Sink) {
 	ts := f.ts
 	f.mu.Unlock()
 	sink.Post(ports.Event{Kind: ports.EventTimestamp, Tok: tok, TS: ts})
+}
+
+func (f *fakePorts) HasTimestampService() bool { return false }
+
+// SafePoint responds like a PD without safe points.
+func (f *fakePorts) SafePoint(_ ports.Instant, tok ports.Tok, sink ports.Sink) {
+	sink.Post(ports.Event{Kind: ports.EventRefused, Tok: tok, Cause: ports.Cause{Kind: ports.CauseUnimplemented}})
 }
 
 func (f *fakePorts) Ask(q *ports.Query, _ ports.Instant, tok ports.Tok, sink ports.Sink) {

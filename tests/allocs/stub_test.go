@@ -2,6 +2,7 @@ package allocs
 
 import (
 	"bytes"
+	"context"
 	"slices"
 	"sync"
 	"testing"
@@ -16,6 +17,8 @@ import (
 // stubCluster is a cluster that replies immediately and does not allocate after a warm-up. Every get returns the same
 // value, every scan returns the same rows, and every write succeeds.
 type stubCluster struct {
+	// Placement is nil. It stands for the administrative calls, which no test makes.
+	ports.Placement
 	// regions is the number of regions. Region i holds the keys that begin with the byte i, and the last region holds all
 	// remaining keys.
 	regions int
@@ -137,6 +140,12 @@ func (w *stubCluster) Timestamp(_ ports.Instant, tok ports.Tok, sink ports.Sink)
 	w.mu.Unlock()
 	sink.Post(ports.Event{Kind: ports.EventTimestamp, Tok: tok, TS: ts})
 }
+
+func (w *stubCluster) HasTimestampService() bool { return false }
+
+func (w *stubCluster) ClusterID() uint64 { return 0 }
+
+func (w *stubCluster) Lacking(context.Context, ports.Features) (string, error) { return "", nil }
 
 func (w *stubCluster) SafePoint(_ ports.Instant, tok ports.Tok, sink ports.Sink) {
 	sink.Post(ports.Event{Kind: ports.EventPlaced, Tok: tok, TS: 1})
