@@ -107,6 +107,7 @@ func putCommand(t *target) *cobra.Command {
 	keys.add(cmd)
 	values.add(cmd)
 	atomic.add(cmd)
+	t.addMixKinds(cmd)
 	allowEmpty.add(cmd)
 	cmd.Flags().Var(newDurationFlag(&ttl, 0), "ttl", "with --raw, let the key expire after this time; 0 means never")
 	return cmd
@@ -138,5 +139,6 @@ func delCommand(t *target) *cobra.Command {
 	}
 	keys.add(cmd)
 	atomic.add(cmd)
+	t.addMixKinds(cmd)
 	return cmd
 }

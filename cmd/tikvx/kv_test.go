@@ -188,18 +188,29 @@ func TestEditorEncodingsAreAccepted(t *testing.T) {
 	u.expect("\xef\xbb\xbftext", "get", "k", "-o", "-")
 }
 
-// A raw write prints a warning if the cluster has transactional keys.
-func TestRawWriteWarnsOfTxnKeys(t *testing.T) {
+func TestRawWriteAmongTxnKeysNeedsAFlag(t *testing.T) {
 	pd := cluster(t, sim.Config{})
 	u := cli{t: t, pd: pd, extraArgs: []string{"--raw"}}
 	u.expect("", "put", "k", "v")
 	cli{t: t, pd: pd}.expect("", "put", "t", "v")
-	for _, args := range [][]string{{"put", "k", "v"}, {"del", "k"}} {
-		status, _, stderr := call(t, append(args, "--raw", "--pd", pd)...)
-		require.Zero(t, status)
-		require.Contains(t, stderr, "warning: this cluster has transactional keys")
+	for _, line := range []string{
+		"put k w --raw", "del k --raw", "raw cas k w --old v", "delete-range --raw --all --yes", "raw coprocessor sum x",
+	} {
+		status, _, stderr := call(t, append(strings.Fields(line), "--pd", pd)...)
+		require.Equal(t, statusUsage, status, line)
+		require.Regexp(t, "nothing was changed: the cluster has transactional keys.* --mix-kinds", stderr)
+		status, _, stderr = call(t, strings.Fields(line+" --mix-kinds --help")...)
+		require.Zero(t, status, stderr)
+		u.expect("k\tv\n", "scan")
 	}
+	u.expect("", "del", "k", "--mix-kinds")
 	u.expect("", "scan")
+}
+
+func TestKeyspaceHoldsBothKindsOfKeys(t *testing.T) {
+	u := cli{t: t, pd: cluster(t, sim.Config{API: sim.APIV2}), extraArgs: []string{"--keyspace", "DEFAULT"}}
+	u.expect("", "put", "t", "v")
+	u.expect("", "put", "k", "v", "--raw")
 }
 
 func TestPing(t *testing.T) {

@@ -290,6 +290,13 @@ func TestMessagesAreOneLineOfText(t *testing.T) {
 	require.Equal(t, "one; two", oneLine("one\n\n\ttwo\n"))
 }
 
+func TestHelpListsCommandsInGroups(t *testing.T) {
+	status, out, stderr := call(t, "--help")
+	require.Zero(t, status, stderr)
+	require.Regexp(t, `\nKeys:\n(  .*\n)*  get `, out)
+	require.Regexp(t, `\nAdditional Commands:\n  completion .*\n  help .*\n\n`, out, "every other command has a group")
+}
+
 func TestVersion(t *testing.T) {
 	status, out, stderr := call(t, "--version")
 	require.Zero(t, status, stderr)

@@ -1,14 +1,18 @@
 package main
 
 import (
+	"os"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/adapters/sim"
 )
 
-func TestEveryFlagKeepsOrReportsARepeatedValue(t *testing.T) {
+func TestEveryFlagKeepsOrRejectsARepeatedValue(t *testing.T) {
 	values := map[string][2]string{"bool": {"false", "true"}, "duration": {"1s", "2s"}}
 	var visit func(*cobra.Command)
 	visit = func(cmd *cobra.Command) {
@@ -20,13 +24,14 @@ func TestEveryFlagKeepsOrReportsARepeatedValue(t *testing.T) {
 			first, second := "--"+flag.Name+"="+pair[0], "--"+flag.Name+"="+pair[1]
 			require.NoError(t, cmd.ParseFlags([]string{first, second}))
 			parsed := flag.Value.String()
-			require.Empty(t, repeatedFlagWarnings(cmd, []string{first, first}), first)
-			warnings := repeatedFlagWarnings(cmd, []string{first, second, first, second})
+			require.NoError(t, checkRepeatedFlags(cmd, []string{first, first}), first)
+			err := checkRepeatedFlags(cmd, []string{first, second})
 			require.Equal(t, parsed, flag.Value.String(), first)
-			if parsed == "[1,2]" || cmd.Name() == "scan" && flag.Name == "after" {
-				require.Empty(t, warnings, first)
+			resumes := cmd.Name() == "scan" && flag.Name == "after"
+			if parsed == "[1,2]" || resumes || slices.Contains(overridableFlags, flag.Name) {
+				require.NoError(t, err, first)
 			} else {
-				require.Len(t, warnings, 1, first)
+				require.Error(t, err, first)
 			}
 		}
 		for _, sub := range cmd.Commands() {
@@ -36,26 +41,36 @@ func TestEveryFlagKeepsOrReportsARepeatedValue(t *testing.T) {
 	visit(rootCommand(&target{}))
 }
 
-func TestRepeatedFlagChangesOnlyStandardError(t *testing.T) {
+func TestRepeatedFlagIsRejected(t *testing.T) {
 	defaultCluster(t)
-	const warning = " is repeated with different values; only the last one is used\n"
-	for line, want := range map[string]string{
-		"--timeout 1m put k v --timeout 2m":                                           "tikvx: warning: --timeout" + warning,
-		"--timeout 1m put k v --timeout 60s":                                          "",
-		"put --timeout=1m -- k --timeout=2m":                                          "",
-		"scan --prefix a --prefix b --after b":                                        "tikvx: warning: --prefix" + warning,
-		"scan --prefix ä --key-format escaped --prefix \\xc3\\xa4 --after \\xc3\\xa4": "",
-		"__complete put --timeout=1m --timeo":                                         "",
+	t.Chdir(t.TempDir())
+	requireErrors(t, map[string]string{
+		"dump --prefix user/ --prefix order/":  `2 ^--prefix is repeated with different values; give it once`,
+		"dump -o a --output b":                 `2 ^--output is repeated`,
+		"scan --prefix a --prefix b --after b": `2 ^--prefix is repeated`,
+		"--keyspace a del k --keyspace b":      `2 ^--keyspace is repeated`,
+	})
+	files, err := os.ReadDir(".")
+	require.NoError(t, err)
+	require.Empty(t, files)
+
+	status, out, stderr := callWith(t, "put a 1\nscan --prefix a\nscan --prefix a --prefix b\ncommit\n", "shell")
+	require.Equal(t, statusUsage, status)
+	require.Empty(t, out)
+	require.Contains(t, stderr, "line 3: --prefix is repeated")
+}
+
+func TestHarmlessRepetitionsAreAccepted(t *testing.T) {
+	u := cli{t: t, pd: cluster(t, sim.Config{})}
+	for _, line := range []string{
+		"--timeout 1m put k v --timeout 2m", "scan --prefix a --prefix a --limit 1 --limit 2",
+		`scan --prefix ä --key-format escaped --prefix \xc3\xa4 --after \xc3\xa4`,
 	} {
+		u.expect("", strings.Fields(line)...)
+	}
+	u.expectWithInput("put a 1\nput b 2\nscan --prefix a\nscan --prefix b\ncommit\n", "a\t1\nb\t2\n", "shell")
+	for _, line := range []string{"put --pd " + u.pd + " --raw=false -- k --raw", "__complete scan --to a --to b --pre"} {
 		status, _, stderr := call(t, strings.Fields(line)...)
 		require.Zero(t, status, stderr)
-		require.Contains(t, stderr, want, line)
-		require.Equal(t, want != "", strings.Contains(stderr, warning), line)
 	}
-	script := "put a 1\nput b 2\nscan --prefix a\nscan --prefix b\nscan --prefix a --prefix b\ncommit\n"
-	status, out, stderr := callWith(t, script, "shell")
-	require.Zero(t, status, stderr)
-	require.Equal(t, "a\t1\nb\t2\nb\t2\n", out)
-	require.Contains(t, stderr, "warning: line 5: --prefix"+warning)
-	require.Equal(t, 1, strings.Count(stderr, warning))
 }

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/unicode"
 	"pgregory.net/rapid"
 
 	"github.com/tikvx/tikvx/adapters/sim"
@@ -114,23 +116,72 @@ func TestShellAcceptsQuotesAfterBracketsThatAreNoJSON(t *testing.T) {
 	}
 }
 
-func TestShellWarnsIfEscapesBreakJSON(t *testing.T) {
-	defaultCluster(t)
-	for word, warnings := range map[string]int{
-		`'{"title":"the \"big\" sale"}'`: 1, `'["a\nb"]'`: 1, `'{"dir":"C:\\x"}'`: 1, `'["it\'s \"a\""]'`: 1,
-		`'"a\tb"'`: 1, `'["\u0000"]'`: 1,
-		`'["the \\"big\\" sale"]'`: 0, `'["a\\nb"]'`: 0, `'["\u00e9"]'`: 0, `'["it\'s"]'`: 0, `'a\nb'`: 0, `"a\"b"`: 0,
+func TestEscapeInSingleQuotesIsRejected(t *testing.T) {
+	down := porttest.Refusing(t)
+	for word, spellings := range map[string]string{
+		`'{"dir":"C:\\temp"}'`:   `"\\\\" to keep it as it is, or "\\" to decode it`,
+		`'{"dir":"C:\\\\temp"}'`: `"\\\\" to keep it as it is, or "\\" to decode it`,
+		`'["a \"big\" sale"]'`:   `"\\\"" to keep it as it is, or "\"" to decode it`,
+		`'it\'s\n'`:              `"\\n" to keep it as it is, or "\n" to decode it`,
+		`--value-format='\x00'`:  `"\\x00" to keep it as it is, or "\x00" to decode it`,
+		`a'\t'`:                  `"\\t" to keep it as it is, or "\t" to decode it`,
+		`'C:\Users'`:             `\\ for each backslash`,
 	} {
-		status, _, stderr := callWith(t, "put k "+word+"\ncommit", "shell")
-		require.Zero(t, status, stderr)
-		require.Equal(t, warnings, strings.Count(stderr, "no longer valid JSON"), "%s: %s", word, stderr)
+		status, _, stderr := callWith(t, "put k "+word+"\ncommit", "shell", "--pd", down)
+		require.Equal(t, statusUsage, status, stderr)
+		require.Regexp(t, `^tikvx: line 1: word 3: .*single quotes.* in double quotes`, stderr)
+		require.Contains(t, stderr, spellings)
 	}
+}
+
+func TestUnambiguousQuotesKeepTheirMeaning(t *testing.T) {
+	u := cli{t: t, pd: cluster(t, sim.Config{})}
+	for word, want := range map[string]string{
+		`'it\'s'`: "it's", `'{"n":1}'`: `{"n":1}`, `"C:\\temp"`: `C:\temp`, `"a\tb"`: "a\tb", `a\tb`: "a\tb",
+		`"'a\tb'"`: "'a\tb'", `"{\"dir\":\"C:\\\\temp\"}"`: `{"dir":"C:\\temp"}`,
+	} {
+		u.expectWithInput("put 'k' "+word+"\ncommit", "", "shell")
+		u.expect(want, "get", "k")
+	}
+}
+
+// A script is read as its author has typed it, or is rejected before anything is written.
+func TestScriptsAsWindowsSavesThem(t *testing.T) {
+	const script = "# Grüße\nput a 'zwölf €'\n\nput (\"b\", 1) \"😀\\r\\n\" \nput c ü\nscan\nrollback\n"
+	const want = "(\"b\", 1)\t😀\\r\\n\na\tzwölf €\nc\tü\n"
+	encode := func(e encoding.Encoding, text string) string {
+		saved, err := e.NewEncoder().String(text)
+		require.NoError(t, err)
+		return saved
+	}
+	u := cli{t: t, pd: cluster(t, sim.Config{})}
+	utf16LE := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM)
+	for _, e := range []encoding.Encoding{
+		unicode.UTF8, unicode.UTF8BOM, utf16LE, unicode.UTF16(unicode.BigEndian, unicode.UseBOM),
+	} {
+		for _, newline := range []string{"\n", "\r\n", "\r"} {
+			text := strings.ReplaceAll(script, "\n", newline)
+			u.expectWithInput(encode(e, text), want, "shell")
+			u.expectWithInput(encode(e, strings.TrimSuffix(text, newline)), want, "shell")
+		}
+	}
+	for name, saved := range map[string]string{
+		"Windows-1252":       "put a zw\xf6lf\r\ncommit\r\n",
+		"Windows-1252, BOM":  "\ufeffput a zw\xf6lf\r\ncommit\r\n",
+		"a lone surrogate":   encode(utf16LE, "put a ") + "\x3d\xd8" + encode(utf16LE, "\r\ncommit\r\n")[2:],
+		"UTF-16 after UTF-8": "put a 1\r\n" + encode(utf16LE, "commit\r\n")[2:],
+		"doubled CR":         "put a 1\r\r\ncommit\r\r\n",
+	} {
+		status, _, stderr := callWith(t, saved, "shell", "--pd", u.pd)
+		require.Equal(t, statusUsage, status, "%s: %s", name, stderr)
+	}
+	u.expect("", "scan")
 }
 
 func TestWordsOfShell(t *testing.T) {
 	defaultCluster(t)
 	for script, want := range map[string]string{
-		`put "a b" 'c "d"\n'`:              `a b	c "d"\n`,
+		`put 'a b' "c \"d\"\n"`:            `a b	c "d"\n`,
 		`put "ab cd"	\\x41\x00`:            `ab cd	\\x41\x00`,
 		`put -- -k -5`:                     `-k	-5`,
 		`put - @file`:                      `-	@file`,

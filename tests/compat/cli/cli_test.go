@@ -32,17 +32,18 @@ func run(t *testing.T, args ...string) (status int, out, problems string) {
 	return cmd.ProcessState.ExitCode(), o.String(), p.String()
 }
 
-// Without --pd each command has an empty simulated cluster of its own.
 func TestCommands(t *testing.T) {
+	t.Setenv("TIKVX_PD", newOperator(t).pd)
+	raw := " --raw --pd " + newOperator(t, "--raw").pd
 	for _, line := range []string{
-		"put k v", "put k v --raw", "put k v --raw --ttl 1h", "del k", "del k --raw", "scan",
-		"scan --raw --prefix a --limit 5 --reverse --keys-only", "scan --from a --to b --timeout 20s",
+		"put k v", "put k v" + raw, "put k v --ttl 1h" + raw, "del k", "del k" + raw, "scan",
+		"scan --prefix a --limit 5 --reverse --keys-only" + raw, "scan --from a --to b --timeout 20s",
 	} {
 		status, out, problems := run(t, strings.Fields(line)...)
 		require.Zero(t, status, "%s: %s", line, problems)
 		require.Empty(t, out, line)
 	}
-	for _, line := range []string{"get k", "get k --raw"} {
+	for _, line := range []string{"get k", "get k" + raw} {
 		status, out, problems := run(t, strings.Fields(line)...)
 		require.Equal(t, 1, status, line)
 		require.Empty(t, out, line)
@@ -52,6 +53,7 @@ func TestCommands(t *testing.T) {
 
 // Errors have a status and a line that begins with the name of the program. Its text may change.
 func TestMistakes(t *testing.T) {
+	t.Setenv("TIKVX_PD", newOperator(t).pd)
 	for _, line := range []string{
 		"get", "put k", "del", "scan k", "demo k", "fetch k", "get k --limit 1", "scan --limit 0", "scan --from b --to a",
 		"scan --prefix a --to b", "put k v --ttl 1h", "demo --for 0s", "get k --timeout 1ns",
@@ -83,7 +85,7 @@ func TestHelp(t *testing.T) {
 	require.Contains(t, out, "(default 5s)")
 	require.Contains(t, out, "(default 1)")
 	_, out, _ = run(t)
-	require.Regexp(t, `(?s)^Read and write a TiKV cluster\..*Available Commands:`, out)
+	require.Regexp(t, `(?s)^Read and write a TiKV cluster\..* scan `, out)
 	status, out, _ := run(t, "completion", "bash")
 	require.Zero(t, status)
 	require.NotEmpty(t, out)

@@ -25,8 +25,9 @@ type operator struct {
 	input string
 }
 
-func newOperator(t *testing.T) *operator {
+func newOperator(t *testing.T, serveFlags ...string) *operator {
 	serve := exec.CommandContext(t.Context(), command, "serve", "--listen", "127.0.0.1:0", "--stores", "4")
+	serve.Args = append(serve.Args, serveFlags...)
 	out, err := serve.StdoutPipe()
 	require.NoError(t, err)
 	require.NoError(t, serve.Start())
