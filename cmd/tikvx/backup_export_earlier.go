@@ -3,7 +3,6 @@ package main
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/tikvx/tikvx"
@@ -43,10 +42,10 @@ func (f *backupExportFlags) exactAdvice() string {
 	return "to get the other keys exactly, run the command with " + strings.Join(runs, ", and again with ")
 }
 
-// formatRangeFlags returns the flags that select a range. It uses hexadecimal keys unless both bounds are printable.
+// formatRangeFlags returns the flags that select a range. It uses hexadecimal keys unless both bounds are plain text.
 func formatRangeFlags(keys keyFlags, r tikvx.KeyRange) string {
 	var flags []string
-	if slices.ContainsFunc(slices.Concat(r.Start, r.End), func(b byte) bool { return b < ' ' || b > '~' }) {
+	if !isPlainText(r.Start) || !isPlainText(r.End) {
 		keys.format = string(asHex)
 		flags = append(flags, "--key-format", keys.format)
 	}

@@ -8,11 +8,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/ports/porttest"
 )
 
-func TestTupleWithoutItsFormatCausesOneWarning(t *testing.T) {
+func TestTupleWithoutItsFormatIsRejected(t *testing.T) {
 	u := cli{t: t, pd: cluster(t, sim.Config{})}
 	u.expect("", "put", `("event", 1)`, "v", "--key-format", "tuple")
 	for _, line := range []string{
@@ -20,14 +21,40 @@ func TestTupleWithoutItsFormatCausesOneWarning(t *testing.T) {
 		`split (1) (2)`, `delete-range --yes --prefix ("event")`, `delete-range --yes --from (1) --to (2)`,
 		`scan --to (event,2)`, `delete-range --yes --prefix (event)`, `delete-range --yes --from (a) --to (b)`,
 	} {
-		for format, warnings := range map[string]int{"": 1, " --key-format bytes": 0} {
-			status, _, stderr := call(t, strings.Fields(line+format+" --pd "+u.pd)...)
-			require.Zero(t, status, stderr)
-			require.Equal(t, warnings, strings.Count(stderr, "add --key-format tuple"), "%s: %s", line, stderr)
-		}
+		status, out, stderr := call(t, strings.Fields(line+" --pd "+u.pd)...)
+		require.Equal(t, statusUsage, status, "%s: %s", line, stderr)
+		require.Contains(t, stderr, formatAdvice, line)
+		require.Empty(t, out, line)
+
+		status, _, stderr = call(t, strings.Fields(line+" --key-format bytes --pd "+u.pd)...)
+		require.Zero(t, status, "%s: %s", line, stderr)
 	}
-	u.expect("", "del", "(draft)")
 	u.expect("1 keys deleted\n", "delete-range", "--yes", "--to", `("event", 2)`, "--key-format", "bytes")
+}
+
+func TestTextInParenthesesNeedsNoFormat(t *testing.T) {
+	u := cli{t: t, pd: cluster(t, sim.Config{})}
+	u.expect("", "put", "(555) 123", "v")
+	u.expect("", "del", "(draft)")
+	u.expect("(555) 123\tv\n", "scan", "--prefix", "(555) 1")
+	u.expect("(555) 123\tv\n", "scan", "--prefix", "(")
+}
+
+func TestQuotedWordOfAScriptIsText(t *testing.T) {
+	u := cli{t: t, pd: cluster(t, sim.Config{})}
+	const script = `put ("a") tuple
+		put '("a")' text
+		get "(\"a\")"
+		scan --from '(1)'
+		delete-range --prefix '("a")'
+		scan
+		commit`
+	u.expectWithInput(script, "text\n"+`("a")	tuple`+"\n", "shell")
+}
+
+func TestAdvisedBoundsAreNotTakenForTuples(t *testing.T) {
+	flags := formatRangeFlags(keyFlags{}, tikvx.KeyRange{Start: []byte("(1)"), End: []byte("r")})
+	require.Equal(t, "--key-format hex --from 283129 --to 72", flags)
 }
 
 func TestTupleWithoutItsFormatChangesNoOtherKeys(t *testing.T) {
@@ -43,7 +70,7 @@ func TestTupleWithoutItsFormatChangesNoOtherKeys(t *testing.T) {
 		} {
 			status, _, stderr := call(t, slices.Concat(command, bounds, []string{"--yes", "--pd", down})...)
 			require.Equal(t, statusUsage, status, stderr)
-			require.Regexp(t, "nothing was changed: .*--key-format tuple", stderr)
+			require.Regexp(t, "looks like a tuple; add --key-format tuple", stderr)
 		}
 	}
 	status, _, stderr := callWith(t, `delete-range --to '("event", 2)'`+"\ncommit", "shell", "--pd", down)
@@ -51,19 +78,12 @@ func TestTupleWithoutItsFormatChangesNoOtherKeys(t *testing.T) {
 	require.Regexp(t, "line 1: nothing was changed: .*remove the quotes", stderr)
 }
 
-func TestTupleWithoutItsFormatBeginsNoEmptyBackup(t *testing.T) {
-	t.Parallel()
-	f := newBackupFixture(t, sim.Config{})
-	const prefix = `("shop")`
-	f.expect("", "put", prefix, "v", "--key-format", "tuple")
-	f.expectBackup(statusUsage, "no backup was begun: .*--key-format tuple", "run", "--prefix", prefix, "--pd", f.pd)
-	f.expectBackup(statusUsage, "no backup was begun", "run", "--prefix", "(shop)", "--pd", f.pd)
-	require.NoDirExists(t, f.dir)
-
-	f.expect("", "put", prefix, "v", "--key-format", "bytes")
-	_, stop := f.start("--prefix", prefix)
-	stop()
-	f.expect("", "del", prefix, "--key-format", "bytes")
-	_, stop = f.start("--prefix", prefix, "--every", "10ms", "--base-every", "10ms") // an existing backup continues
-	stop()
+func TestTupleWithoutItsFormatBeginsNoBackup(t *testing.T) {
+	down, dir := porttest.Refusing(t), filepath.Join(t.TempDir(), "backup")
+	for _, prefix := range []string{`("shop")`, "(shop)"} {
+		status, _, stderr := call(t, "backup", "run", dir, "--prefix", prefix, "--pd", down)
+		require.Equal(t, statusUsage, status, stderr)
+		require.Contains(t, stderr, formatAdvice)
+		require.NoDirExists(t, dir)
+	}
 }

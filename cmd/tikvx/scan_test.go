@@ -17,9 +17,9 @@ import (
 // A scan that stops at its limit prints shell-quoted flags that resume it. Following them returns every key once.
 func TestScanResumesAfterLimit(t *testing.T) {
 	u := cli{t: t, pd: cluster(t, sim.Config{})}
-	keys := []string{"a", "b\n5", "b 1", `b'2`, "b3", `b\4`, "b~", "b\xff6", "c"}
+	keys := []string{"(250)", "(draft)", "a", "b\n5", "b 1", `b'2`, "b3", `b\4`, "b~", "b\xff6", "c"}
 	for _, k := range keys {
-		u.expect("", "put", k, "v")
+		u.expect("", "put", k, "v", "--key-format", "bytes")
 	}
 	limits := []int{1, 2, 3, 100}
 	if testing.Short() {
@@ -29,9 +29,9 @@ func TestScanResumesAfterLimit(t *testing.T) {
 		args string
 		want []string
 	}{
-		{"", keys}, {"--prefix b", keys[1:8]}, {"--from b --to c", keys[1:8]}, {"--reverse", reversed(keys)},
-		{"--prefix b --reverse", reversed(keys[1:8])}, {"--key-format hex --from 62", keys[1:]},
-		{"--key-format escaped --to c", keys[:8]},
+		{"", keys}, {"--prefix b", keys[3:10]}, {"--from b --to c", keys[3:10]}, {"--reverse", reversed(keys)},
+		{"--prefix b --reverse", reversed(keys[3:10])}, {"--key-format hex --from 62", keys[3:]},
+		{"--key-format escaped --to c", keys[:10]},
 	} {
 		for _, limit := range limits {
 			require.Equal(t, c.want, scanAllPages(t, u.pd, c.args, limit), "%s, %d a time", c.args, limit)

@@ -217,7 +217,6 @@ func TestShellWarnsOfQuotesWithTwoMeanings(t *testing.T) {
 		`put a"b c"d v`:     {`ab cd	v`, "line 2: word 2: the quotes inside it are dropped"},
 		`put k "a"'b'`:      {`k	ab`, "line 2: word 3: the quotes inside it are dropped"},
 		`put "--json" '-5'`: {`--json	-5`, "a printed key or value has quotes"},
-		`put '("a")' v`:     {`"(\"a\")"	v`, "line 2: KEY looks like a tuple"},
 		`put k '"a"'`:       {`k	"a"`, "a printed key or value has quotes"},
 	} {
 		status, out, stderr := callWith(t, "begin\n"+line+"\nscan\nscan\nrollback", "shell")
