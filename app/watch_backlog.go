@@ -18,7 +18,7 @@ import (
 // order.
 //
 // A watch sorts only if it has yielded a full [WatchBuffer], and is still 30 seconds behind. It then writes all changes
-// up to the present to the file, which is not encrypted. Meanwhile it yields nothing, and reports a stall if that takes
+// up to the present to the file, which is encrypted. Meanwhile it yields nothing, and reports a stall if that takes
 // long. It closes its feeds before it yields the changes. If the file cannot be written, the watch logs a warning, and
 // does without sorting for five minutes.
 //

@@ -6,34 +6,16 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
+
+	"github.com/tikvx/tikvx/internal/tempfile"
 )
 
 // parallelDownloads is the number of objects that a [Copy] downloads at a time. At a round trip of 30 ms it allows 530
 // small objects a second, so the 2,880 segments of a day take six seconds.
 const parallelDownloads = 16
-
-// download is an object in a temporary file.
-type download struct {
-	// file is nil if the object has vanished since the listing.
-	file *os.File
-	size int64
-	// isNamed is set if the file could not be removed while it is open, as on Windows.
-	isNamed bool
-}
-
-func (d *download) close() {
-	if d.file == nil {
-		return
-	}
-	_ = d.file.Close() // its content is no longer needed
-	if d.isNamed {
-		_ = os.Remove(d.file.Name())
-	}
-}
 
 // Close removes the downloads. It always returns nil.
 func (c *Copy) Close() error {
@@ -44,7 +26,7 @@ func (c *Copy) Close() error {
 func (c *Copy) dropDownloads(except entry) {
 	for e, d := range c.downloads {
 		if e != except {
-			d.close()
+			_ = d.Close()
 			delete(c.downloads, e)
 		}
 	}
@@ -55,16 +37,16 @@ func (c *Copy) read(e entry) (io.Reader, error) {
 	if e.kind == baseKind {
 		c.lastBase = e
 	}
-	if c.downloads[e] == nil {
+	if _, isDownloaded := c.downloads[e]; !isDownloaded {
 		if err := c.downloadFrom(e); err != nil {
 			return nil, err
 		}
 	}
 	d := c.downloads[e]
-	if d.file == nil {
+	if d == nil {
 		return nil, fs.ErrNotExist
 	}
-	content := io.NewSectionReader(d.file, 0, d.size)
+	content := d.Content()
 	if c.objects[e][0].isEncrypted() {
 		return c.opts.Decrypt(content)
 	}
@@ -80,9 +62,9 @@ func (c *Copy) downloadFrom(first entry) error {
 		batch = slices.Clone(c.expected[:min(parallelDownloads, len(c.expected))])
 		batch = slices.DeleteFunc(batch, func(e entry) bool { return c.downloads[e] != nil })
 	}
-	results := make([]download, len(batch))
-	err := inParallel(c.ctx, len(batch), func(ctx context.Context, i int) error {
-		err := c.fetch(ctx, c.objects[batch[i]][0], &results[i])
+	results := make([]*tempfile.File, len(batch))
+	err := inParallel(c.ctx, len(batch), func(ctx context.Context, i int) (err error) {
+		results[i], err = c.fetch(ctx, c.objects[batch[i]][0])
 		switch {
 		case errors.Is(err, ErrKey):
 			return fmt.Errorf("%w: no given key decrypts %s", err, c.objects[batch[i]][0].Name)
@@ -92,49 +74,48 @@ func (c *Copy) downloadFrom(first entry) error {
 		return nil
 	})
 	if c.downloads == nil {
-		c.downloads = map[entry]*download{}
+		c.downloads = map[entry]*tempfile.File{}
 	}
 	for i, e := range batch {
 		if err != nil {
-			results[i].close()
+			_ = results[i].Close()
 		} else {
-			c.downloads[e] = &results[i]
+			c.downloads[e] = results[i]
 		}
 	}
 	return err
 }
 
-// fetch downloads an object into d, which the caller closes. It finds a wrong key at the start of the download.
-func (c *Copy) fetch(ctx context.Context, o Object, d *download) error {
+// fetch downloads an object. It returns no file if the object has vanished since the listing. The caller closes the
+// file, also after an error. A wrong key is found at the start of the download.
+func (c *Copy) fetch(ctx context.Context, o Object) (*tempfile.File, error) {
 	if o.isEncrypted() && c.opts.Decrypt == nil {
-		return ErrKey
+		return nil, ErrKey
 	}
 	body, err := c.store.Open(ctx, o.Name)
 	if errors.Is(err, fs.ErrNotExist) && ctx.Err() == nil { // a store may fail with the cause of a cancellation
-		return nil
+		return nil, nil
 	} else if err != nil {
-		return err
+		return nil, err
 	}
 	defer body.Close()
-	if d.file, err = os.CreateTemp(c.opts.TempDir, "tikvx-download-"); err != nil {
-		return err
+	file, err := tempfile.Create(c.opts.TempDir, "download")
+	if err != nil {
+		return nil, err
 	}
-	d.isNamed = os.Remove(d.file.Name()) != nil // a file without a name disappears even if the process is killed
-	saved := countingWriter{w: io.MultiWriter(d.file, c.meter)}
-	source := &errorRecorder{Reader: io.TeeReader(body, &saved)}
+	source := &errorRecorder{Reader: io.TeeReader(body, io.MultiWriter(file, c.meter))}
 	if o.isEncrypted() {
 		if _, err := c.opts.Decrypt(source); source.err == nil && errors.Is(err, ErrKey) {
-			return err
+			return file, err
 		}
 	}
 	if source.err == nil {
 		_, _ = io.Copy(io.Discard, source) // source records the error
 	}
-	d.size = saved.size
-	if source.err == nil && d.size < o.Size { // not damage, which would make the reader skip the object
-		return fmt.Errorf("the download has %d of %d bytes", d.size, o.Size)
+	if source.err == nil && file.Size() < o.Size { // not damage, which would make the reader skip the object
+		return file, fmt.Errorf("the download has %d of %d bytes", file.Size(), o.Size)
 	}
-	return source.err
+	return file, source.err
 }
 
 // inParallel calls do for 0 to n-1, at most parallelDownloads at a time. The first error cancels the other calls.

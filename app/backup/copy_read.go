@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/app/internal/rangeread"
+	"github.com/tikvx/tikvx/internal/tempfile"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -22,12 +23,12 @@ type ReadOptions struct {
 	// Decrypt reverses [CopyOptions].Encrypt. If it lacks the object's key, its error must match [ErrKey]; any other error
 	// means that the object is damaged. Calls may overlap. Without it, only notes and plain objects can be read.
 	Decrypt func(io.Reader) (io.Reader, error)
-	// TempDir is the directory for downloads, which stay encrypted there. The default is [os.TempDir].
+	// TempDir is the directory for downloads, which are encrypted there. The default is [os.TempDir].
 	TempDir string
 }
 
-// Copy is the copy of one job in a [Store], as of one listing. Pass it to [Inspect], [Export], [ExportToFile] or
-// [Changes] in place of a folder, and close it afterwards. It is not safe for concurrent use.
+// Copy is the copy of one job in a [Store], as of one listing. Pass it to [Inspect], [Export], [ExportToFile],
+// [OpenExport] or [Changes] in place of a folder, and close it afterwards. It is not safe for concurrent use.
 //
 // These functions download only the files that they need, 16 at a time, and fail with [ErrStore] or [ErrKey] if they
 // cannot. Without [InspectOptions].Verify, Inspect uses only the listing and the notes, and so needs no key and finds
@@ -48,7 +49,7 @@ type Copy struct {
 	unreadable map[string]error
 	// expected lists the files that are about to be read, in order. downloads has those that are on the local disk.
 	expected  []entry
-	downloads map[entry]*download
+	downloads map[entry]*tempfile.File
 	// lastBase is the base that was opened last. Its download is kept, since an export reads it twice.
 	lastBase entry
 	// meter is nil except during an export.

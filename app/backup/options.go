@@ -112,7 +112,7 @@ type ExportOptions struct {
 	WithoutHistory []string
 	// Gzip compresses the output.
 	Gzip bool
-	// TempDir is the directory for sorting the changes, which are unencrypted there. The default is [os.TempDir].
+	// TempDir is the directory for sorting the changes, which are encrypted there. The default is [os.TempDir].
 	TempDir string
 	// Confirm, if not nil, is called once before any base or segment is read. Its error ends the export.
 	Confirm func(ExportPlan) error

@@ -71,10 +71,13 @@ var layers = []layer{
 	{name: "tableformat", folders: []string{"internal/tableformat"}, imports: []string{"ports"}, library: true},
 	{name: "retrylog", folders: []string{"internal/retrylog"}, library: true, api: true},
 	{name: "diskspace", folders: []string{"internal/diskspace"}, library: true},
+	{name: "tempfile", folders: []string{"internal/tempfile"}, library: true},
 	{name: "safelog", folders: []string{"internal/safelog"}, library: true, api: true},
 	{name: "errscope", folders: []string{"internal/errscope"}, library: true},
 	{name: "app", folders: []string{"app"},
-		imports: []string{"ports", "core", "textfile", "tuplecodec", "retrylog", "safelog", "diskspace", "errscope"},
+		imports: []string{
+			"ports", "core", "textfile", "tuplecodec", "retrylog", "safelog", "diskspace", "tempfile", "errscope",
+		},
 		library: true, api: true},
 	{name: "table", folders: []string{"app/table"}, imports: []string{"ports", "app", "errscope", "tableformat"},
 		library: true, api: true},
@@ -142,7 +145,7 @@ var layers = []layer{
 		imports: []string{"ports", "core", "sim", "sim/script", "sim/serve", "sim/view"}, library: true},
 
 	{name: "root", folders: []string{"."}, imports: belowRoot, library: true, api: true},
-	{name: "cmd", folders: []string{"cmd"}, imports: append([]string{"root", "diskspace"}, belowRoot...),
+	{name: "cmd", folders: []string{"cmd"}, imports: append([]string{"root", "diskspace", "tempfile"}, belowRoot...),
 		modules: []string{cobra, progressbar, readline, sys, term, awsSDK, smithy, age}},
 	{name: "examples", folders: []string{"examples"}, imports: append([]string{"root"}, belowRoot...)},
 	// A module of its own, so that the library does not depend on tipb.

@@ -50,7 +50,7 @@ func TestMergeEndsItsGoroutinesAfterAnError(t *testing.T) {
 		require.ErrorIs(t, lanes.Merge(func(*Merger) error { return io.ErrShortWrite }), io.ErrShortWrite)
 
 		for _, size := range []int64{lanes[1].ends[len(lanes[1].ends)-1] - 1, 1} {
-			require.NoError(t, lanes[1].file.Truncate(size))
+			lanes[1].ends = append(slices.DeleteFunc(lanes[1].ends, func(end int64) bool { return end > size }), size)
 			require.ErrorContains(t, lanes.Merge(func(m *Merger) (err error) {
 				for err == nil {
 					_, err = m.Next()

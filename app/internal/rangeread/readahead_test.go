@@ -67,12 +67,13 @@ func TestDamagedSpillFileIsAnError(t *testing.T) {
 	var f spillFile
 	block, err := f.write(t.TempDir(), numberedPage(1))
 	require.NoError(t, err)
-	_, err = f.file.WriteAt([]byte{7}, spillHeaderLen)
+	_, err = f.file.Write([]byte{7})
 	require.NoError(t, err)
+	block.offset++ // the block has other bytes
 	_, err = f.read(block)
 	require.ErrorContains(t, err, "damaged")
 
-	require.NoError(t, f.file.Truncate(1))
+	block.offset++ // the file ends within the block
 	_, err = f.read(block)
 	require.Error(t, err)
 	require.NotErrorIs(t, err, io.EOF)
