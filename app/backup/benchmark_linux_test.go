@@ -46,7 +46,7 @@ func writeFolder(b *testing.B, d disk, keys int) {
 			sum.Add(p)
 			text = dumpfile.AppendRow(text[:0], p)
 		}
-		_, err := w.Write(dumpfile.AppendTrailer(text, sum))
+		_, err := w.Write(dumpfile.AppendTrailer(text, sum, app.KeyRange{}))
 		return err
 	})
 	for ts := ports.Timestamp(1); ts <= ports.Timestamp(keys/1000); ts++ {

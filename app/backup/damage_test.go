@@ -72,7 +72,7 @@ func baseText(job string, at ports.Timestamp, pairs data, isMismatched bool) []b
 		sum.Add(&p)
 		text = dumpfile.AppendRow(text, &p)
 	}
-	return dumpfile.AppendTrailer(text, sum)
+	return dumpfile.AppendTrailer(text, sum, app.KeyRange{})
 }
 
 func segmentText(job string, e entry, compared *comparison, changes []app.Change) []byte {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/iotest"
 
 	"github.com/stretchr/testify/require"
 
@@ -52,8 +53,15 @@ func TestExportToFileReadsTheBaseOnceAndAvoidsADamagedOne(t *testing.T) {
 		require.Equal(t, want.String(), string(got))
 		intact := files[base.name()].Data
 		require.EqualValues(t, len(files[baseAt(4).name()].Data), dir.read[baseAt(4).name()].size)
+
+		opened, _, err := OpenExport(t.Context(), files, ExportOptions{TempDir: t.TempDir()})
+		require.NoError(t, err)
+		require.NoError(t, iotest.TestReader(opened, got))
+		require.NoError(t, opened.Close())
 		files[base.name()].Data = intact[:len(intact)-1]
 	}
+	_, _, err = OpenExport(t.Context(), files, ExportOptions{})
+	require.ErrorIs(t, err, ErrDamaged)
 	_, err = ExportToFile(t.Context(), files, file, ExportOptions{})
 	require.ErrorIs(t, err, ErrDamaged)
 }

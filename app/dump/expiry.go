@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/internal/dumpfile"
 	"github.com/tikvx/tikvx/app/internal/rangeread"
+	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -25,9 +27,22 @@ func newClock(now ports.Timestamp) clusterClock {
 // now returns the current time in seconds since 1970.
 func (c *clusterClock) now() int64 { return c.cluster.Add(time.Since(c.local)).Unix() }
 
-// ttlRequests is the number of TTL requests in flight for one page. At a round trip of 30 ms it allows 530 keys a
-// second. The option Parallel of a dump or load raises that rate.
-const ttlRequests = 16
+// hasTTLs reports whether the stores have enable-ttl. It asks for the TTL of a key near the start of r, which is
+// neither empty nor too long for a store.
+func hasTTLs(ctx context.Context, raw *app.Raw, r app.KeyRange) (bool, error) {
+	_, err := raw.TTL(ctx, key.Next(r.Start[:min(len(r.Start), key.DefaultLongest/2)]))
+	switch {
+	case err == nil || errors.Is(err, app.ErrNotFound):
+		return true, nil
+	case errors.Is(err, app.ErrRejected) && strings.Contains(err.Error(), "ttl is not enabled"):
+		return false, nil // TiKV reports this only as text (src/storage/errors.rs: TtlNotEnabled)
+	}
+	return false, err
+}
+
+// ttlRequests is the number of TTL requests in flight for one page. At a round trip of 30 ms it allows about 3,700 keys
+// a second for each region that a dump reads.
+const ttlRequests = 128
 
 // readExpiry reads the TTLs of raw pairs, and sets each pair's time of expiry. A key that no longer exists gets the
 // time [dumpfile.Gone]. Pairs that a dump cannot hold are skipped. retry repeats a request that has failed.

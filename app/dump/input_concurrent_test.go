@@ -69,7 +69,7 @@ func newOddFile(seed int) *oddFile {
 		sum.Add(&p)
 		text = dumpfile.AppendRow(text, &p)
 	}
-	f.data = dumpfile.AppendTrailer(text, sum)
+	f.data = dumpfile.AppendTrailer(text, sum, header.Range)
 	for range 2 + f.IntN(2) {
 		from := min(f.line+blockSize, len(text)-1)
 		f.line = from + bytes.IndexByte(text[from:], '\n') + 1

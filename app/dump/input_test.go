@@ -37,7 +37,7 @@ func dumpText(d data, raw bool) string {
 		sum.Add(&dumpfile.Pair{Key: []byte(k), Value: []byte(d[k])})
 	}
 	return string(dumpfile.AppendHeader(nil, &dumpfile.Header{Version: Version, Raw: raw})) + rowsOf(d) +
-		string(dumpfile.AppendTrailer(nil, sum))
+		string(dumpfile.AppendTrailer(nil, sum, app.KeyRange{}))
 }
 
 func smallLimits(raw, isDump bool) pairRules {

@@ -139,7 +139,7 @@ func (c *replaceCase) draw(db *app.Client) {
 	text := cmp.Or(strings.Join(rows, ""), "key,value\n")
 	if isDump {
 		header := dumpfile.AppendHeader(nil, &dumpfile.Header{Version: Version, Raw: c.raw, TTLs: c.raw, Range: dumped})
-		text = string(header) + strings.Join(rows, "") + string(dumpfile.AppendTrailer(nil, sum))
+		text = string(header) + strings.Join(rows, "") + string(dumpfile.AppendTrailer(nil, sum, dumped))
 	}
 	open := []func(string) io.Reader{file, pipe}[c.random.IntN(2)]
 	c.input = func() io.Reader { return open(text) }

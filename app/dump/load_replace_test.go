@@ -170,13 +170,39 @@ func TestExtremesThatFitOnlyOneAtATimeAreWritten(t *testing.T) {
 	})
 }
 
+func TestDamagedBoundDeletesNothing(t *testing.T) {
+	simulate(t, sim.Config{}, 1, func(w *simtest.World, db *app.Client) {
+		pairs := data{"a": "1", "m": "2", "z": "3"}
+		store(w, db, false, pairs)
+		text := dumpOf(w, db, WriteOptions{Range: prefix("m")})
+		for _, damage := range [][2]string{
+			{`"from":"m"`, `"from":"M"`}, {`"to":"n"`, `"to":"~"`}, {`"to":"n"`, `"to":""`}, {`"to":"n"}`, `"tu":"n"}`},
+		} {
+			for _, open := range []func(string) io.Reader{file, pipe} {
+				_, err := Load(w.Context(), db, open(strings.Replace(text, damage[0], damage[1], 1)), LoadOptions{Replace: true})
+				require.ErrorIs(w, err, ErrChecksum)
+				require.ErrorContains(w, err, "different ranges")
+			}
+		}
+		require.Equal(w, pairs, contents(w, db, false))
+
+		// The last line may spell the range in another way, or lack it as in early releases.
+		for _, end := range []string{`,"from_hex":"6d","to":"\u006e"}`, `}`} {
+			other, _, found := strings.Cut(text, `,"from":"m","to":"n"}`)
+			require.True(w, found)
+			_, err := Load(w.Context(), db, file(other+end), LoadOptions{Replace: true})
+			w.NoErr(err)
+		}
+	})
+}
+
 func TestReplaceComparesTimesOfExpiry(t *testing.T) {
 	simulate(t, sim.Config{API: sim.APIV1TTL, RawKeys: true}, 1, func(w *simtest.World, db *app.Client) {
 		ctx, raw := w.Context(), db.Raw()
 		for _, k := range []string{"same", "other"} {
 			w.NoErr(raw.Put(ctx, []byte(k), []byte("v"), app.TTL(time.Hour)))
 		}
-		with, without := dumpOf(w, db, WriteOptions{Raw: true, TTLs: true}), dumpOf(w, db, WriteOptions{Raw: true})
+		with, without := dumpOf(w, db, WriteOptions{Raw: true}), dumpOf(w, db, WriteOptions{Raw: true, NoTTLs: true})
 		time.Sleep(time.Minute)
 		w.NoErr(raw.Put(ctx, []byte("other"), []byte("v"), app.TTL(time.Hour)))
 		report, err := Load(ctx, db, file(with), LoadOptions{Replace: true})

@@ -121,11 +121,11 @@ func checkRoundTrip(t *testing.T, seed uint64, want data) {
 	random := rand.New(rand.NewPCG(seed, 4))
 	coin := func() bool { return random.IntN(2) == 0 }
 	raw := seed%2 == 1
-	write := WriteOptions{Raw: raw, TTLs: raw && coin(), Gzip: coin()}
+	write := WriteOptions{Raw: raw, NoTTLs: !raw || !coin(), Gzip: coin()}
 	var text strings.Builder
 	var wantExpiring []string
 	withForeignStore(t, seed, raw, byte(random.IntN(2)), func(source foreignStore, db *app.Client) {
-		source.put(want, write.TTLs)
+		source.put(want, !write.NoTTLs)
 		report, err := Write(source.w.Context(), db, &text, write)
 		require.NoError(source.w, err)
 		var stored data
@@ -146,7 +146,7 @@ func checkRoundTrip(t *testing.T, seed uint64, want data) {
 				present[k] = want[k] + map[bool]string{true: "other"}[load.Overwrite]
 			}
 		}
-		target.put(present, write.TTLs)
+		target.put(present, !write.NoTTLs)
 		load.TempDir = t.TempDir()
 		report, err := Load(target.w.Context(), db, open(text.String()), load)
 		require.NoError(target.w, err, "%+v", load)

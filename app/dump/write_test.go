@@ -102,8 +102,9 @@ func TestRawPairsKeepTheirTimeOfExpiry(t *testing.T) {
 		for k, ttl := range map[string]time.Duration{"brief": 5 * time.Second, "long": time.Hour, "never": 0} {
 			w.NoErr(raw.Put(ctx, []byte(k), []byte("v"), app.TTL(ttl)))
 		}
-		require.NotContains(w, dumpOf(w, db, WriteOptions{Raw: true}), "expires")
-		text := dumpOf(w, db, WriteOptions{Raw: true, TTLs: true})
+		require.NotContains(w, dumpOf(w, db, WriteOptions{Raw: true, NoTTLs: true}), "expires")
+		text := dumpOf(w, db, WriteOptions{Raw: true})
+		require.Contains(w, text, `"ttls":true`)
 		w.NoErr(raw.DeleteRange(ctx, []byte("a"), []byte("z")))
 		time.Sleep(time.Minute)
 
@@ -116,6 +117,42 @@ func TestRawPairsKeepTheirTimeOfExpiry(t *testing.T) {
 			w.NoErr(err)
 			require.InDelta(w, want.Seconds(), ttl.Seconds(), 1)
 		}
+	})
+}
+
+func TestRawDumpOfStoresWithoutTTLs(t *testing.T) {
+	simulate(t, sim.Config{API: sim.APIV1, RawKeys: true}, 1, func(w *simtest.World, db *app.Client) {
+		store(w, db, true, numbered(3))
+		longBound := app.KeyRange{Start: []byte(strings.Repeat("a", defaultStoredKeySize))}
+		for _, r := range []app.KeyRange{{}, longBound} {
+			text := dumpOf(w, db, WriteOptions{Raw: true, Range: r})
+			require.Contains(w, text, `"ttls":false`)
+			require.Equal(w, numbered(3), mustRead(w, text))
+		}
+		_, err := Write(w.Context(), db, io.Discard, WriteOptions{Raw: true, TTLs: true})
+		require.ErrorIs(w, err, app.ErrRejected)
+	})
+}
+
+// The keys are in one region, so only the requests for one page are in flight.
+func TestTTLsAreNotBoundByRoundTrips(t *testing.T) {
+	keys := 40_000
+	if testing.Short() {
+		keys = 2000
+	}
+	simulate(t, sim.Config{API: sim.APIV1TTL, RawKeys: true}, 1, func(w *simtest.World, db *app.Client) {
+		store(w, db, true, numbered(keys))
+		for _, verb := range []ports.Verb{ports.VerbRawScan, ports.VerbRawGetKeyTTL} {
+			w.Intercept(verb, func(x *sim.Exchange) { x.Delay(30 * time.Millisecond) })
+		}
+		rate := func(opts WriteOptions) float64 {
+			began := time.Now()
+			dumpOf(w, db, opts)
+			return float64(keys) / time.Since(began).Seconds()
+		}
+		with := rate(WriteOptions{Raw: true})
+		t.Logf("%.0f keys a second with TTLs, %.0f without", with, rate(WriteOptions{Raw: true, NoTTLs: true}))
+		require.Greater(w, with, 2000.0)
 	})
 }
 
@@ -234,7 +271,7 @@ func TestFailedDumpHasNoLastLine(t *testing.T) {
 func TestDumpOutlastsAnOutageOfTwoMinutes(t *testing.T) {
 	for verb, opts := range map[ports.Verb]WriteOptions{
 		ports.VerbScan: {}, ports.VerbGet: {}, ports.VerbRawScan: {Raw: true},
-		ports.VerbRawGetKeyTTL: {Raw: true, TTLs: true},
+		ports.VerbRawGetKeyTTL: {Raw: true},
 	} {
 		simulate(t, sim.Config{RawKeys: opts.Raw, Splits: splitsAt("k0002")}, 1, func(w *simtest.World, db *app.Client) {
 			store(w, db, opts.Raw, numbered(4))
@@ -288,6 +325,7 @@ func TestClosingTheClientEndsADumpWithErrClosed(t *testing.T) {
 func TestInvalidOptionsAreMisuse(t *testing.T) {
 	simulate(t, sim.Config{}, 1, func(w *simtest.World, db *app.Client) {
 		for _, opts := range []WriteOptions{
+			{Raw: true, TTLs: true, NoTTLs: true},
 			{TTLs: true}, {Raw: true, At: 1}, {Parallel: -1}, {Range: app.KeyRange{Start: []byte("b"), End: []byte("a")}},
 		} {
 			_, err := Write(w.Context(), db, io.Discard, opts)

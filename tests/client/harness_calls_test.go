@@ -87,6 +87,7 @@ func publicCalls(t *testing.T) (calls []publicCall) {
 		"lease.Prune": lease.Prune, "lease.PruneRange": lease.PruneRange,
 		"backup.Run": backup.Run, "backup.Inspect": backup.Inspect, "backup.Changes": backup.Changes,
 		"backup.Export": backup.Export, "backup.ExportToFile": backup.ExportToFile, "backup.OpenCopies": backup.OpenCopies,
+		"backup.OpenExport": backup.OpenExport,
 	} {
 		calls = append(calls, publicCall{name: name, function: function})
 	}

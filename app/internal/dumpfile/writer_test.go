@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/app"
 )
 
 // manyPairs returns ascending pairs for about ten blocks. One of them has a value of largest bytes.
@@ -28,7 +30,7 @@ func dumpOf(pairs []Pair) []byte {
 		sum.Add(&pairs[i])
 		text = AppendRow(text, &pairs[i])
 	}
-	return AppendTrailer(text, sum)
+	return AppendTrailer(text, sum, app.KeyRange{})
 }
 
 func TestOutputDoesNotDependOnTheWorkers(t *testing.T) {
@@ -42,7 +44,7 @@ func TestOutputDoesNotDependOnTheWorkers(t *testing.T) {
 			sum.Add(&pairs[i])
 			require.NoError(t, w.WriteRow(&pairs[i]))
 		}
-		_, _ = w.Write(AppendTrailer(nil, sum))
+		_, _ = w.Write(AppendTrailer(nil, sum, app.KeyRange{}))
 		require.NoError(t, w.Flush())
 		return file.Bytes()
 	}

@@ -61,6 +61,9 @@ func all() []Call {
 		{names: "dump.Load", keys: anyKeys, writes: true, needsDir: true, run: loadDump},
 		{names: "feed.Run app.Access.CheckWatch", writes: true, needsDir: true, run: runFeed},
 		{names: "backup.Run", writes: true, needsDir: true, run: runBackup},
-		{names: "backup.Export backup.ExportToFile backup.Changes", writes: true, needsDir: true, run: exportBackup},
+		{
+			names:  "backup.Export backup.ExportToFile backup.OpenExport backup.Changes",
+			writes: true, needsDir: true, run: exportBackup,
+		},
 	}
 }

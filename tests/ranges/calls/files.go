@@ -73,11 +73,16 @@ func (t *Target) expectRecorded(ctx context.Context, r app.KeyRange, dir string,
 	if err = then(err, func() error { return t.expectKeys(r, keys) }); err != nil {
 		return err
 	}
+	opened, report, err := backup.OpenExport(ctx, os.DirFS(dir), export)
+	err = then(err, func() error { return errors.Join(opened.Close(), t.expectCount(r, int(report.Keys))) })
+	if err != nil {
+		return err
+	}
 	file, err := os.CreateTemp(t.Dir, "export")
 	if err != nil {
 		return err
 	}
-	report, err := backup.ExportToFile(ctx, os.DirFS(dir), file, export)
+	report, err = backup.ExportToFile(ctx, os.DirFS(dir), file, export)
 	return then(errors.Join(err, file.Close()), func() error { return t.expectCount(r, int(report.Keys)) })
 }
 
