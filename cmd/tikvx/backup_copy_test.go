@@ -122,8 +122,12 @@ func TestBackupReadersNeedAChoiceBetweenTwoHistories(t *testing.T) {
 		moment := fmt.Sprint(flag, uint64(position+2))
 		f.expectBackup(statusUsage, first+".*"+second+".*--without-history", command, moment)
 		f.expectBackup(statusUsage, "--without-history must be the file", command, moment, "--without-history=noon")
-		require.Contains(t, f.expectBackup(0, "", command, moment, "--without-history", second), "noon")
-		require.Contains(t, f.expectBackup(0, "", command, moment, "--without-history", first), "morning")
+		args := []string{moment, "--without-history"}
+		if command == "changes" { // the fixture has a gap before its position
+			args = append([]string{fmt.Sprint("--since=", uint64(position))}, args...)
+		}
+		require.Contains(t, f.expectBackup(0, "", command, append(args, second)...), "noon")
+		require.Contains(t, f.expectBackup(0, "", command, append(args, first)...), "morning")
 	}
 }
 

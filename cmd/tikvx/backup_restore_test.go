@@ -139,7 +139,8 @@ func TestBackupExportAcceptsTheTimesOfMessages(t *testing.T) {
 		f.expectBackup(0, "^tikvx: exported", "export", "--at", at)
 		f.expectBackup(0, "^tikvx: exported", "export", "--at", strings.Replace(at, "T", " ", 1))
 	}
-	f.expectBackup(0, "lacks the changes between .*\n.*has missed changes between", "changes")
+	listed := f.expectBackup(5, "(?s)lacks the changes between .*has missed changes between .*incomplete", "changes")
+	require.NotEmpty(t, listed)
 }
 
 func TestBackupStatusWithMaxAgeChecksMoreThanTheAge(t *testing.T) {
