@@ -2,8 +2,11 @@ package app
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -199,3 +202,29 @@ func (a attemptErrors) Is(target error) bool   { return errors.Is(errorList(a), 
 func (a attemptErrors) As(target any) bool     { return errors.As(errorList(a), target) }
 func (a attemptErrors) Unwrap() error          { return a[len(a)-1] }
 func (a attemptErrors) WrappedErrors() []error { return a }
+
+func TestEncodingsOfAnErrorHaveNoKeys(t *testing.T) {
+	withSecret := func(s string) *Error {
+		secret := []byte(s)
+		e := Error{
+			Code: ErrConflict, Op: "commit", Key: secret, Range: &KeyRange{Start: secret}, Value: secret, primary: secret,
+			WaitChain: []Wait{{Key: secret, Tag: secret}}, Keys: []KeyOutcome{{Key: secret}},
+		}
+		outer := e
+		outer.Err = &e
+		return &outer
+	}
+	encode := func(e *Error) (all []string) {
+		for _, v := range []any{e, *e, struct{ Failure Error }{*e}, []error{e}} {
+			encoded, err := json.Marshal(v)
+			require.NoError(t, err)
+			all = append(all, string(encoded), fmt.Sprintf("%v %+v %#v %s", v, v, v, v))
+		}
+		return all
+	}
+	require.Equal(t, encode(withSecret("alice")), encode(withSecret("bob")))
+
+	var log strings.Builder
+	slog.New(slog.NewJSONHandler(&log, nil)).Error("failed", "error", withSecret("alice"))
+	require.Contains(t, log.String(), `"error":"tikvx: commit: write conflict`)
+}

@@ -78,8 +78,8 @@ func (list *ambiguities) add(line int, format string, args ...any) {
 
 // NotEmptyError names a key that makes a load fail if neither Overwrite nor Replace is set. It matches [ErrNotEmpty].
 type NotEmptyError struct {
-	// Key exists in the cluster. It never appears in the text.
-	Key []byte
+	// Key exists in the cluster. It never appears in the error's text, JSON or Go syntax.
+	Key []byte `json:"-"`
 	// InInput is set if the input has the key with another value. Otherwise the input does not have the key.
 	InInput bool
 }
@@ -91,6 +91,12 @@ func (e *NotEmptyError) Error() string {
 	}
 	return ErrNotEmpty.Error() + ": it has a key that is not in the input"
 }
+
+// String returns the error's text. Package fmt would otherwise print the key of an error that is passed by value.
+func (e NotEmptyError) String() string { return e.Error() }
+
+// GoString returns the error's text, so that %#v does not show the key.
+func (e NotEmptyError) GoString() string { return e.Error() }
 
 // Is makes the error match [ErrNotEmpty].
 func (e *NotEmptyError) Is(target error) bool { return target == ErrNotEmpty }

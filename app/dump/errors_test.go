@@ -2,6 +2,8 @@ package dump
 
 import (
 	"context"
+	"encoding/json"
+	"fmt"
 	"io"
 	"strings"
 	"testing"
@@ -31,4 +33,17 @@ func TestErrorsHaveTheirPrefixOnce(t *testing.T) {
 		require.ErrorContains(t, err, want)
 		require.Equal(t, 1, strings.Count(err.Error(), "tikvx: "), err)
 	}
+}
+
+func TestEncodingsOfANotEmptyErrorHaveNoKey(t *testing.T) {
+	encode := func(key string) (all []string) {
+		e := &NotEmptyError{Key: []byte(key)}
+		for _, v := range []any{e, *e, LoadError{Err: e}} {
+			encoded, err := json.Marshal(v)
+			require.NoError(t, err)
+			all = append(all, string(encoded), fmt.Sprintf("%+v %#v", v, v))
+		}
+		return all
+	}
+	require.Equal(t, encode("alice"), encode("bob"))
 }

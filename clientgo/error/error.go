@@ -1,5 +1,5 @@
 // Package error has the errors of client-go's API. Programs recognize errors by comparing values, types or texts, so
-// all three match client-go's.
+// all three match client-go's, except that the texts contain no keys.
 package error
 
 import (
@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/pingcap/kvproto/pkg/deadlock"
 	"github.com/pingcap/kvproto/pkg/kvrpcpb"
 
 	"github.com/tikv/client-go/v2/internal/sentinel"
@@ -71,7 +72,9 @@ func IsErrorUndetermined(err error) bool { return errors.Is(err, ErrResultUndete
 func IsErrWriteConflict(err error) bool { return errors.As(err, new(*ErrWriteConflict)) }
 
 // ErrWriteConflict means that another transaction has written a key first. Retry the transaction.
-type ErrWriteConflict struct{ *kvrpcpb.WriteConflict }
+type ErrWriteConflict struct {
+	*kvrpcpb.WriteConflict `json:"-"`
+}
 
 // NewErrWriteConflictWithArgs returns a write conflict with these fields, for example for a program's tests.
 func NewErrWriteConflictWithArgs(
@@ -83,6 +86,15 @@ func NewErrWriteConflictWithArgs(
 }
 
 func (e *ErrWriteConflict) Error() string { return "write conflict { " + e.String() + " }" }
+
+// String describes the conflict without its keys.
+func (e ErrWriteConflict) String() string {
+	shown := kvrpcpb.WriteConflict{
+		StartTs: e.GetStartTs(), ConflictTs: e.GetConflictTs(), ConflictCommitTs: e.GetConflictCommitTs(),
+		Reason: e.GetReason(),
+	}
+	return shown.String()
+}
 
 // ErrWriteConflictInLatch is the conflict of client-go's local latches. This module has no latches, and never returns
 // this error.
@@ -122,12 +134,21 @@ func (e *ErrRetryable) Error() string { return e.Retryable }
 
 // ErrDeadlock means that transactions wait for each other's locks.
 type ErrDeadlock struct {
-	*kvrpcpb.Deadlock
+	*kvrpcpb.Deadlock `json:"-"`
 	// IsRetryable is set if the failed call has released the lock that closed the cycle, so that it may be repeated.
 	IsRetryable bool
 }
 
 func (e *ErrDeadlock) Error() string { return e.String() }
+
+// String describes the cycle without its keys and resource tags.
+func (e ErrDeadlock) String() string {
+	shown := kvrpcpb.Deadlock{LockTs: e.GetLockTs()}
+	for _, w := range e.GetWaitChain() {
+		shown.WaitChain = append(shown.WaitChain, &deadlock.WaitForEntry{Txn: w.GetTxn(), WaitForTxn: w.GetWaitForTxn()})
+	}
+	return shown.String()
+}
 
 // ErrGCTooEarly means that GC has passed the timestamp of a snapshot or transaction. A time that the client does not
 // know is zero.
