@@ -182,7 +182,7 @@ func TestReadersNeedOnlyTheNotesFromTheirBaseOn(t *testing.T) {
 func TestOldMismatchOutlastsItsMarkerAndItsBase(t *testing.T) {
 	simulateCopy(t, func(w *world, store *memStore) {
 		w.copyOnce()
-		_, err := w.db.Admin().DeleteRange(w.Context(), app.SingleKey([]byte("a")))
+		_, err := w.db.Admin().IgnoringBackups().DeleteRange(w.Context(), app.SingleKey([]byte("a")))
 		w.NoErr(err)
 		missed := w.now()
 		w.copyBases()

@@ -298,7 +298,7 @@ func TestNotesReplaceLostMarkersAndTheIdentity(t *testing.T) {
 		w.opts.DumpEvery = 10 * time.Second
 		s := w.start()
 		w.awaitCopy()
-		_, err := w.db.Admin().DeleteRange(w.Context(), app.SingleKey([]byte("a")))
+		_, err := w.db.Admin().IgnoringBackups().DeleteRange(w.Context(), app.SingleKey([]byte("a")))
 		w.NoErr(err)
 		missed := w.catchUp()
 		w.await(time.Minute, "base", func(p Progress) bool { return p.CopyLastDump > missed })

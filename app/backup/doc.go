@@ -10,8 +10,8 @@
 //
 // With [CopyOptions], Run also keeps a copy in object storage, which may be encrypted. [OpenCopies] reads it.
 //
-// TiKV's change feed omits [app.Admin.DeleteRange], [app.Admin.DestroyRange], imported files and some flashbacks. Only
-// the next base reveals them. Until then exports lack these changes, and afterwards they fail with [ErrMismatch].
+// TiKV's change feed omits imported files, some flashbacks, and the removals of [app.Admin.IgnoringBackups]. Only the
+// next base reveals them. Until then exports lack these changes, and afterwards they fail with [ErrMismatch].
 //
 // # The record of defects
 //
@@ -49,7 +49,7 @@
 //
 // Outside keyspaces, a segment holds the differences between two snapshots of the keys that begin with r, unless a scan
 // proves that no such key has changed. Deleted keys prevent that proof until GC removes them. After a restart, the
-// first segment can miss that [app.Admin.DeleteRange] has destroyed such keys.
+// first segment can miss that [app.Admin.IgnoringBackups] has destroyed such keys.
 //
 // # Unchecked bases
 //

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/internal/dumpfile"
+	"github.com/tikvx/tikvx/internal/barriers"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -24,7 +25,7 @@ const (
 	settingsName = "settings.json"
 	everyMember  = "every_ms"
 	// barrierPrefix begins the name of a backup's GC barrier. An ID follows.
-	barrierPrefix = "backup-"
+	barrierPrefix = barriers.BackupPrefix
 )
 
 // identity is the content of backup.json.

@@ -67,7 +67,7 @@ func TestDeletionOfAllVersionsProvesNothing(t *testing.T) {
 		var at ports.Timestamp
 		w.inOneSegment(func() {
 			at = w.write(data{"a": "2", "r": "2"})
-			_, err := w.db.Admin().DeleteRange(w.Context(), app.PrefixRange([]byte("r")))
+			_, err := w.db.Admin().IgnoringBackups().DeleteRange(w.Context(), app.PrefixRange([]byte("r")))
 			w.NoErr(err)
 		})
 		w.requireExport(ExportOptions{At: at}, before)
@@ -80,7 +80,7 @@ func TestSegmentsBecomeExactOnceTheKeysAreGone(t *testing.T) {
 		w.write(data{"r": deleted})
 		s := w.start()
 		w.catchUp()
-		_, err := w.db.Admin().DeleteRange(w.Context(), app.PrefixRange([]byte("r")))
+		_, err := w.db.Admin().IgnoringBackups().DeleteRange(w.Context(), app.PrefixRange([]byte("r")))
 		w.NoErr(err)
 		w.catchUp()
 		at := w.write(data{"a": "1"})

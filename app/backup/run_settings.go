@@ -11,12 +11,13 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tikvx/tikvx/internal/barriers"
 	"github.com/tikvx/tikvx/ports"
 )
 
 // This file decides a run's settings, and writes settings.json and the notes of bases.
 
-func newID() string { return strings.ToLower(rand.Text()[:16]) }
+func newID() string { return strings.ToLower(rand.Text()[:barriers.BackupIDLen]) }
 
 // useSettings sets the run's settings from its options. recorded has the values for those that are not given.
 func (r *runner) useSettings(recorded settings) {

@@ -40,7 +40,7 @@ func (w *world) onceAt(op, prefix string, skipped int, f func()) {
 }
 
 func (w *world) destroy(key string) {
-	_, err := w.db.Admin().DeleteRange(w.Context(), app.SingleKey([]byte(key)))
+	_, err := w.db.Admin().IgnoringBackups().DeleteRange(w.Context(), app.SingleKey([]byte(key)))
 	w.NoErr(err)
 }
 

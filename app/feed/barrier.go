@@ -3,18 +3,15 @@ package feed
 import (
 	"context"
 	"errors"
-	"net/url"
 	"time"
 
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/core/ts"
+	"github.com/tikvx/tikvx/internal/barriers"
 	"github.com/tikvx/tikvx/ports"
 )
 
-// barrierName has the keyspace, because all keyspaces share the names of barriers.
-func barrierName(db *app.Client, key []byte) string {
-	return "feed-" + db.Keyspace() + ":" + url.QueryEscape(string(key))
-}
+func barrierName(db *app.Client, key []byte) string { return barriers.OfFeed(db.Keyspace(), key) }
 
 // barrierStep is how far the position advances before the barrier follows, and how often an idle position is stored.
 func (f *feed) barrierStep() time.Duration { return min(time.Minute, f.opts.MaxLag/10) }

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/embed"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -119,5 +120,97 @@ func TestBlockedDestroyRangeDoesNotWaitForTheStores(t *testing.T) {
 		began := w.Now()
 		require.ErrorIs(t, a.DestroyRange(ctx, adminRange), app.ErrBlocked)
 		require.Less(t, w.Now().Sub(began), 2*time.Second)
+	})
+}
+
+// withoutKeyspace runs f with a client that has no keyspace, on a cluster with API version 2. GC has passed the
+// timestamp past. The client shop has since written the keys of shopKeys in the keyspace 7.
+func withoutKeyspace(
+	t *testing.T, f func(ctx context.Context, a *app.Admin, w *sim.World, shop *app.Client, past ports.Timestamp),
+) {
+	cfg := sim.Config{API: sim.APIV2, Keyspaces: testKeyspaces()}
+	runTask(t, cfg, func(ctx context.Context, db *app.Client, _ *sim.Task, w *sim.World) {
+		past, err := db.Timestamp(ctx)
+		require.NoError(t, err)
+		require.NoError(t, errorOf(db.Admin().GC(ctx, 0, app.UpTo(past))))
+		shop, _, err := embed.Tasks(w, "shop", 1, app.WithKeyspace("app"))
+		require.NoError(t, err)
+		for _, k := range shopKeys {
+			require.NoError(t, shop.Update(ctx, func(_ context.Context, tx *app.Txn) error { return tx.Put(k, k) }))
+		}
+		f(ctx, db.Admin(), w, shop, past)
+		require.NoError(t, shop.Close(ctx))
+	})
+}
+
+var shopKeys = keyList("account/1", "log/1", "t1", "user/9")
+
+func TestRangeJobsWithoutAKeyspaceReachOnlyTiDBsKeys(t *testing.T) {
+	t.Parallel()
+	withoutKeyspace(t, func(ctx context.Context, a *app.Admin, _ *sim.World, shop *app.Client, past ports.Timestamp) {
+		callAll := func(r app.KeyRange) []error {
+			return []error{
+				a.DestroyRange(ctx, r, app.UnusedSince(past)), errorOf(a.Flashback(ctx, r, past+1, discardJob)),
+				errorOf(a.DeleteRange(ctx, r)),
+			}
+		}
+		for _, r := range []app.KeyRange{
+			{}, {Start: b("user/5")}, {Start: b("tmp/")}, keyRange("log/", "log0"), keyRange("m", "u"),
+			keyRange("t1", "u\x00"), app.PrefixRange(b("x\x00\x00\x07")), app.PrefixRange(b("x\x00\x00\x09")),
+		} {
+			for i, err := range callAll(r) {
+				require.ErrorIs(t, err, app.ErrRejected, "call %d on %q", i, r)
+				require.ErrorContains(t, err, "WithKeyspace")
+			}
+		}
+		for _, r := range []app.KeyRange{keyRange("t1", "t2"), keyRange("t", "u"), keyRange("m", "n")} {
+			require.NoError(t, errors.Join(callAll(r)...), "%q", r)
+		}
+		for _, k := range shopKeys {
+			require.NoError(t, errorOf(shop.Get(ctx, k)), "%s", k)
+		}
+		requireNoBarrier(ctx, t, a)
+	})
+}
+
+// No client can open an archived keyspace, so only a client without a keyspace can free its space.
+func TestArchivedKeyspaceCanBeDestroyed(t *testing.T) {
+	t.Parallel()
+	withoutKeyspace(t, func(ctx context.Context, a *app.Admin, w *sim.World, _ *app.Client, past ports.Timestamp) {
+		destroyed := 0
+		w.Intercept(ports.VerbUnsafeDestroyRange, func(*sim.Exchange) { destroyed++ })
+		backup := app.Barrier{Name: "backup-abcdefghijklmnop", TS: past + 1, TTL: time.Hour}
+		require.NoError(t, a.SetBarrier(ctx, backup))
+		for _, state := range []app.KeyspaceState{ports.KeyspaceArchived, ports.KeyspaceTombstone} {
+			require.NoError(t, a.SetKeyspaceState(ctx, "closed", state))
+			for _, prefix := range keyList("x\x00\x00\x09", "r\x00\x00\x09", "x\x00\x00\x09user/") {
+				before := destroyed
+				require.ErrorIs(t, a.DestroyRange(ctx, app.PrefixRange(prefix)), app.ErrBlocked)
+				require.NoError(t, a.DestroyRange(ctx, app.PrefixRange(prefix), app.UnusedSince(past)))
+				require.Greater(t, destroyed, before)
+			}
+		}
+		for _, wider := range []app.KeyRange{
+			{Start: b("x\x00\x00\x09")}, keyRange("x\x00\x00\x09", "x\x00\x00\x0a\x00"),
+			keyRange("x\x00\x00\x08", "x\x00\x00\x0a"), keyRange("x\x00\x00", "x\x00\x00\x0a"),
+		} {
+			require.ErrorIs(t, a.DestroyRange(ctx, wider, app.UnusedSince(past)), app.ErrRejected, "%q", wider)
+		}
+	})
+}
+
+// Earlier releases have started such jobs, whose regions are closed.
+func TestFlashbackWithoutAKeyspaceCanBeEndedWithAPIVersion2(t *testing.T) {
+	t.Parallel()
+	withoutKeyspace(t, func(ctx context.Context, a *app.Admin, w *sim.World, _ *app.Client, past ports.Timestamp) {
+		start := func() app.FlashbackJob {
+			defer w.Intercept(ports.VerbGet, func(x *sim.Exchange) { x.Answer(&ports.GetReply{NotFound: true}) })()
+			return stopFlashback(ctx, t, a, past+1)
+		}
+		require.NoError(t, errorOf(a.ResumeFlashback(ctx, start())))
+		requireNoBarrier(ctx, t, a)
+		job := start()
+		require.NoError(t, a.CancelFlashback(ctx, job.Range, job.StartTS))
+		requireNoBarrier(ctx, t, a)
 	})
 }

@@ -128,6 +128,9 @@ var adminMethods = map[string]struct {
 	"WithParallel": {takesNoKeys, false, func(s *adminFixture) error {
 		return errorOf(s.admin.WithParallel(2).Stores(s.ctx))
 	}},
+	"IgnoringBackups": {takesNoKeys, false, func(s *adminFixture) error {
+		return errorOf(s.admin.IgnoringBackups().Stores(s.ctx))
+	}},
 	"Stores":    {call: func(s *adminFixture) error { return errorOf(s.admin.Stores(s.ctx)) }},
 	"LockWaits": {call: func(s *adminFixture) error { return errorOf(s.admin.LockWaits(s.ctx)) }},
 	"ClusterID": {call: func(s *adminFixture) error {
