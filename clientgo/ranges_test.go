@@ -1,9 +1,11 @@
 package clientgo_test
 
 import (
+	"context"
 	"fmt"
 	"math"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/tikvx/tikvx"
@@ -11,6 +13,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/ports"
 
+	tikverr "github.com/tikv/client-go/v2/error"
 	"github.com/tikv/client-go/v2/rawkv"
 	"github.com/tikv/client-go/v2/txnkv"
 )
@@ -72,15 +75,89 @@ func TestDeleteRangeRejectsWhatClientGoNeverCompletes(t *testing.T) {
 	})
 }
 
-func TestRangeDeletionsScanNoLocksOutsideTheRange(t *testing.T) {
-	run(t, sim.Config{}, func(w *simtest.World, c *txnkv.Client) {
-		outside := false
-		w.Intercept(ports.VerbScanLock, func(x *sim.Exchange) {
-			outside = outside || x.Request.(*ports.ScanLockRequest).Range.Contains([]byte("z"))
+// manyKeys returns n keys that begin with "tmp/".
+func manyKeys(n int) (keys []string) {
+	for i := range n {
+		keys = append(keys, fmt.Sprintf("tmp/%04d", i))
+	}
+	return keys
+}
+
+func deleteTmp(w *simtest.World, c *txnkv.Client) error {
+	return errOf(c.DeleteRange(w.Context(), []byte("tmp/"), []byte("tmp0"), 1))
+}
+
+func destroyTmp(w *simtest.World, c *txnkv.Client) error {
+	return c.UnsafeDestroyRange(w.Context(), []byte("tmp/"), []byte("tmp0"))
+}
+
+func TestOnlyLargeDeletionsScanLocksOutsideTheRange(t *testing.T) {
+	for keys, wantsScan := range map[int]bool{0: false, 4096: false, 4097: true} {
+		run(t, sim.Config{}, func(w *simtest.World, c *txnkv.Client) {
+			w.NoErr(write(w, c, manyKeys(keys)...).Commit(w.Context()))
+			outside := false
+			w.Intercept(ports.VerbScanLock, func(x *sim.Exchange) {
+				outside = outside || x.Request.(*ports.ScanLockRequest).Range.Contains([]byte("z"))
+			})
+			w.NoErr(deleteTmp(w, c))
+			require.Equal(w, wantsScan, outside, keys)
+			require.Empty(w, pairs(w, must(write(w, c).Iter(nil, nil))))
 		})
-		w.NoErr(errOf(c.DeleteRange(w.Context(), []byte("a"), []byte("b"), 1)))
-		w.NoErr(c.UnsafeDestroyRange(w.Context(), []byte("a"), []byte("b")))
-		require.False(w, outside)
+	}
+}
+
+// The range has the primary key of an acknowledged transaction, whose client cannot commit the key user/1.
+func TestRangeDeletionsKeepCommittedWritesOutside(t *testing.T) {
+	for _, remove := range []func(*simtest.World, *txnkv.Client) error{deleteTmp, destroyTmp} {
+		run(t, sim.Config{Splits: [][]byte{[]byte("u")}}, func(w *simtest.World, c *txnkv.Client) {
+			w.Intercept(ports.VerbCommit, func(x *sim.Exchange) {
+				if string(x.Request.(*ports.CommitRequest).Keys[0]) == "user/1" {
+					x.Drop()
+				}
+			})
+			w.NoErr(write(w, txnkv.Wrap(w.Client("mover")), "tmp/1", "user/1").Commit(w.Context()))
+			w.NoErr(remove(w, c))
+			time.Sleep(5 * time.Second)
+			require.Equal(w, []string{"user/1=user/1"}, pairs(w, must(write(w, c).Iter(nil, nil))))
+		})
+	}
+}
+
+func TestRangeDeletionsUseTransactionsBesideABackup(t *testing.T) {
+	for keys, remove := range map[int]func(*simtest.World, *txnkv.Client) error{4097: deleteTmp, 1: destroyTmp} {
+		run(t, sim.Config{}, func(w *simtest.World, c *txnkv.Client) {
+			ctx, db := w.Context(), txnkv.Unwrap(c)
+			w.NoErr(write(w, c, manyKeys(keys)...).Commit(ctx))
+			backup := tikvx.Barrier{Name: "backup-abcdefghijklmnop", TS: must(db.Timestamp(ctx)), TTL: time.Hour}
+			w.NoErr(db.Admin().SetBarrier(ctx, backup))
+			w.NoErr(remove(w, c))
+			require.Empty(w, pairs(w, must(write(w, c).Iter(nil, nil))))
+			w.NoErr(errOf(db.SnapshotAt(backup.TS).Get(ctx, []byte("tmp/0000"))))
+		})
+	}
+}
+
+func TestDeleteRangeDoesNotWaitForTheCallersOwnLock(t *testing.T) {
+	run(t, sim.Config{}, func(w *simtest.World, c *txnkv.Client) {
+		ctx := w.Context()
+		w.NoErr(write(w, c, "tmp/1").Commit(ctx))
+		holder := must(txnkv.Unwrap(c).Begin(ctx, tikvx.Pessimistic()))
+		defer holder.Rollback(ctx)
+		w.NoErr(errOf(holder.GetForUpdate(ctx, []byte("tmp/1"))))
+		began := time.Now()
+		w.NoErr(deleteTmp(w, c))
+		require.Less(w, time.Since(began), 5*time.Second)
+		require.Empty(w, pairs(w, must(write(w, c).Iter(nil, nil))))
+	})
+}
+
+func TestDeleteRangeIsUndeterminedIfItsCommitIs(t *testing.T) {
+	run(t, sim.Config{}, func(w *simtest.World, c *txnkv.Client) {
+		w.NoErr(write(w, c, "tmp/1").Commit(w.Context()))
+		defer w.Intercept(ports.VerbCommit, (*sim.Exchange).Drop)()
+		ctx, cancel := context.WithTimeout(w.Context(), time.Second)
+		defer cancel()
+		require.ErrorIs(w, errOf(c.DeleteRange(ctx, []byte("tmp/"), []byte("tmp0"), 1)), tikverr.ErrResultUndetermined)
 	})
 }
 

@@ -15,7 +15,7 @@ var argumentNames = map[string]string{
 }
 
 // tikvxAdvice matches the part of a text that refers to a call or an option of tikvx.
-var tikvxAdvice = regexp.MustCompile(`[;:] see [A-Z].*|; set WithDefaultTimeout[^)]*`)
+var tikvxAdvice = regexp.MustCompile(`[;:] see [A-Z].*|; set WithDefaultTimeout[^)]*|; SkipLockScan .*`)
 
 // keyspaceAdvice replaces tikvx's option for API v2 with client-go's.
 var keyspaceAdvice = strings.NewReplacer("WithKeyspace", "WithAPIVersion(V2)")
