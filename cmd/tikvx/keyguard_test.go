@@ -87,3 +87,11 @@ func TestTupleWithoutItsFormatBeginsNoBackup(t *testing.T) {
 		require.NoDirExists(t, dir)
 	}
 }
+
+func TestServeLoadsNoTuplesAsText(t *testing.T) {
+	status, out, stderr := callWith(t, "key\tvalue\n(\"city\", 1)\tLisbon\n",
+		"serve", "--listen", "127.0.0.1:0", "--load", "-")
+	require.Equal(t, statusUsage, status, stderr)
+	require.Contains(t, stderr, "look like tuples")
+	require.Empty(t, out)
+}
