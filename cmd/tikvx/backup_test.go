@@ -189,7 +189,11 @@ func TestBackupWithAMismatchFailsUnlessItIsAccepted(t *testing.T) {
 	t.Parallel()
 	f := newBackupFixture(t, sim.Config{})
 	moment := f.record()
-	status, _, stderr := call(t, "delete-range", "--prefix", "user/2", "--all-versions", "--yes", "--pd", f.pd)
+	remove := []string{"delete-range", "--prefix", "user/2", "--all-versions", "--yes", "--pd", f.pd}
+	status, _, stderr := call(t, remove...)
+	require.Equal(t, 5, status)
+	require.Regexp(t, `could bring the keys back.*plain "tikvx delete-range".*--ignore-backups`, stderr)
+	status, _, stderr = call(t, append(remove, "--ignore-backups")...)
 	require.Zero(t, status, stderr)
 	_, stop := f.start("--prefix", "user/", "--every", "10ms", "--base-every", "10ms")
 	stop()

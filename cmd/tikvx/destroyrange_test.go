@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"regexp"
+	"strings"
 	"testing"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/ports"
 )
 
 // The first call is rejected, and prints the timestamp that the second call needs. The second call needs confirmation.
@@ -37,4 +39,39 @@ func TestDestroyRangeNeedsTwoCalls(t *testing.T) {
 	pd = clusterAfterGC(t, false) // the GC safe point is an hour old
 	old := fmt.Sprint(uint64(tikvx.TimestampAt(time.Now().Add(-2 * time.Hour))))
 	cli{t: t, pd: pd}.expect(`{"done":true}`+"\n", "destroy-range", "--all", "--unused-since", old, "--yes", "--json")
+}
+
+func TestDestroyRangeCanIgnoreBackups(t *testing.T) {
+	t.Parallel()
+	at := tikvx.TimestampAt(time.Now().Add(-time.Minute))
+	u := cli{t: t, pd: clusterAfterGC(t, false, tikvx.Barrier{Name: "backup-abcdefghijklmnop", TS: at, TTL: time.Hour})}
+	u.expect("", "put", "a", "v")
+	line := []string{"destroy-range", "--prefix", "a", "--unused-since", "2h", "--yes"}
+	status, _, stderr := call(t, append(line, "--pd", u.pd)...)
+	require.Equal(t, 5, status)
+	require.Contains(t, stderr, "--ignore-backups")
+	u.expect("", append(line, "--ignore-backups")...)
+	u.expect("", "scan")
+
+	status, _, stderr = call(t, "delete-range", "--prefix", "a", "--ignore-backups", "--pd", u.pd)
+	require.Equal(t, statusUsage, status)
+	require.Contains(t, stderr, "--ignore-backups needs --all-versions")
+}
+
+func TestDestroyRangeFreesOnlyAnArchivedKeyspaceByItsPrefix(t *testing.T) {
+	t.Parallel()
+	u := cli{t: t, pd: clusterAfterGCWith(t, sim.APIV2, false)}
+	u.createShop()
+	db, err := tikvx.Open(t.Context(), []string{u.pd})
+	require.NoError(t, err)
+	defer func() { require.NoError(t, db.Close(t.Context())) }()
+	line := strings.Fields("destroy-range --key-format hex --prefix 78000001 --unused-since 2h --pd " + u.pd)
+	for _, state := range []tikvx.KeyspaceState{ports.KeyspaceDisabled, ports.KeyspaceArchived} {
+		status, _, stderr := callWith(t, "yes\n", line...)
+		require.Equal(t, statusUsage, status, stderr)
+		require.NoError(t, db.Admin().SetKeyspaceState(t.Context(), "shop", state))
+	}
+	status, _, stderr := callWith(t, "yes\n", line...)
+	require.Equal(t, statusOK, status, stderr)
+	require.Contains(t, stderr, "in the archived keyspace shop of the cluster")
 }

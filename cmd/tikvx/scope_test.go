@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -17,9 +16,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Without --keyspace a range would span all keyspaces, so destructive commands need --all-keyspaces. The confirmation
-// prompt names the scope.
-func TestRangeAcrossKeyspacesNeedsFlag(t *testing.T) {
+// Without --keyspace a range would span all keyspaces. The confirmation prompt names the keyspace.
+func TestRangeAcrossKeyspacesIsRefused(t *testing.T) {
 	u := cli{t: t, pd: cluster(t, sim.Config{API: sim.APIV2})}
 	u.expect("keyspace  name  state\n1         shop  enabled\n", "keyspaces", "create", "shop")
 	u.expect("", "put", "a", "kept", "--keyspace", "shop")
@@ -32,16 +30,10 @@ func TestRangeAcrossKeyspacesNeedsFlag(t *testing.T) {
 		order := append(args, "--prefix", "x", "--pd", u.pd)
 		status, _, stderr := call(t, append(order, "--yes")...)
 		require.Equal(t, 2, status, stderr)
-		require.Regexp(t, "select one.* with --keyspace.*--all-keyspaces", stderr)
-		for where, flags := range map[string][]string{
-			"do not apply within each keyspace":             {"--all-keyspaces"},
-			"the keyspace shop of the cluster at " + u.pd:   {"--keyspace", "shop"},
-			"--keyspace and --all-keyspaces cannot be used": {"--keyspace", "shop", "--all-keyspaces"},
-		} {
-			status, _, stderr = callWith(t, "no\n", append(order[:len(order):len(order)], flags...)...)
-			require.Equal(t, 2, status, stderr)
-			require.Contains(t, stderr, where, name)
-		}
+		require.Contains(t, stderr, "name a keyspace with --keyspace")
+		status, _, stderr = callWith(t, "no\n", append(order, "--keyspace", "shop")...)
+		require.Equal(t, 2, status, stderr)
+		require.Contains(t, stderr, "the keyspace shop of the cluster at "+u.pd, name)
 	}
 	u.expect("a\tkept\n", "scan", "--keyspace", "shop")
 }
@@ -172,11 +164,8 @@ func TestFlashbackNeedsAScopeWithOnlyTheDefaultKeyspace(t *testing.T) {
 		{sim.APIV2, "--prefix tmp/", statusUsage, "new", "new"},
 		{sim.APIV2, "--all", statusUsage, "new", "new"},
 		{sim.APIV2, "--prefix tmp/ --keyspace DEFAULT", statusOK, "new", "old"},
-		{sim.APIV2, "--prefix tmp/ --all-keyspaces", statusOK, "old", "new"},
-		{sim.APIV2, "--all --all-keyspaces", statusOK, "old", "old"},
 		{sim.APIAny, "--prefix tmp/", statusOK, "old", "new"},
 		{sim.APIV1, "--prefix tmp/", statusOK, "old", ""},
-		{sim.APIV1, "--prefix tmp/ --all-keyspaces", statusOK, "old", ""},
 	} {
 		u := cli{t: t, pd: cluster(t, sim.Config{API: c.api})}
 		put := func(value string) {
@@ -217,11 +206,8 @@ func TestDestroyRangeNeedsAScopeWithOnlyTheDefaultKeyspace(t *testing.T) {
 		{sim.APIV2, "--from user/5 --keyspace DEFAULT", statusOK, "account/1 log/1 zone/1"},
 		{sim.APIV2, "--from log/ --to user/ --keyspace DEFAULT", statusOK, "account/1 user/9 zone/1"},
 		{sim.APIV2, "--all --keyspace DEFAULT", statusOK, "zone/1"},
-		{sim.APIV2, "--from user/5 --all-keyspaces", statusOK, "zone/1"},
-		{sim.APIV2, "--from log/ --to user/ --all-keyspaces", statusOK, "account/1 log/1 user/9"},
-		{sim.APIV2, "--all --all-keyspaces", statusOK, ""},
 		{sim.APIV1, "--from user/5", statusOK, "account/1 log/1"},
-		{sim.APIV1, "--prefix log/ --all-keyspaces", statusOK, "account/1 user/9"},
+		{sim.APIV1, "--prefix log/", statusOK, "account/1 user/9"},
 		{sim.APIV1, "--all", statusOK, ""},
 		{sim.APIAny, "--prefix log/", statusOK, "account/1 user/9"},
 	} {
@@ -246,34 +232,7 @@ func TestDestroyRangeNeedsAScopeWithOnlyTheDefaultKeyspace(t *testing.T) {
 	}
 }
 
-// The prompts also warn if the read that checks for keyspaces fails.
-func TestPromptsPromiseNoBoundsWithinKeyspaces(t *testing.T) {
-	t.Parallel()
-	for _, probeFails := range []bool{false, true} {
-		world, err := sim.New(sim.Config{API: sim.APIV2})
-		require.NoError(t, err)
-		if probeFails {
-			world.Intercept(ports.VerbRawGet, (*sim.Exchange).AnswerMalformed)
-		}
-		c, err := serve.Start(world, serve.Config{})
-		require.NoError(t, err)
-		t.Cleanup(c.Close)
-		file := filepath.Join(t.TempDir(), "job.json")
-		for _, args := range [][]string{
-			{"destroy-range", "--unused-since", "0s"}, {"flashback", "--at", "0s", "--job", file},
-		} {
-			for _, bounds := range []string{"--from user/5", "--from log/ --to user/", "--to z", "--prefix x"} {
-				flags := strings.Fields(bounds + " --all-keyspaces --pd " + c.PD())
-				status, _, stderr := callWith(t, "no\n", slices.Concat(args, flags)...)
-				require.Equal(t, statusUsage, status, stderr)
-				require.Contains(t, stderr, "do not apply within each keyspace")
-				require.NotContains(t, stderr, "in all keyspaces")
-			}
-		}
-	}
-}
-
-// A job without a keyspace does not need --all-keyspaces again.
+// A job without a keyspace can be finished or cancelled on a cluster with keyspaces.
 func TestStartedFlashbackNeedsNoScope(t *testing.T) {
 	t.Parallel()
 	u := cli{t: t, pd: cluster(t, sim.Config{API: sim.APIV2})}
@@ -292,35 +251,15 @@ func TestPromptsNameWhatTheCommandReaches(t *testing.T) {
 	require.NoError(t, os.WriteFile("rows.csv", []byte("key,value\ntmp/1,x\n"), 0o600))
 	const destroy, flashback = "destroy-range --unused-since 0s ", "flashback --at 0s --job job.json "
 	for line, want := range map[string]string{
-		"load rows.csv --replace --prefix tmp/":     "outside the keyspaces of the cluster",
-		"delete-range --all --keyspace shop":        "delete all transactional keys from",
-		"delete-range --all --keyspace shop --raw":  "delete all raw keys from",
-		destroy + "--all-keyspaces --prefix tmp/":   "do not apply within each keyspace",
-		flashback + "--all-keyspaces --prefix tmp/": "do not apply within each keyspace",
-		flashback + "--all-keyspaces --all":         "and in TiDB's data outside them",
-
-		flashback + "--all --all-keyspaces": "lock all transactional keys from",
-		destroy + "--all --all-keyspaces":   "destroy all keys from", // it also removes raw keys
-
-		flashback + "--all-keyspaces --from a --to x1":                 "do not apply within each keyspace",
-		destroy + "--all-keyspaces --from v --to x1":                   "do not apply within each keyspace",
-		destroy + "--all-keyspaces --prefix xyz":                       "do not apply within each keyspace",
-		destroy + "--all-keyspaces --key-format hex --prefix 78000000": "do not apply within each keyspace",
-		destroy + "--all-keyspaces --key-format hex --prefix 78000001": "do not apply within each keyspace",
+		"load rows.csv --replace --prefix tmp/":    "outside the keyspaces of the cluster",
+		"delete-range --all --keyspace shop":       "delete all transactional keys from",
+		"delete-range --all --keyspace shop --raw": "delete all raw keys from",
+		destroy + "--all --keyspace shop":          "destroy all transactional keys from",
+		flashback + "--all --keyspace shop":        "lock all transactional keys from",
 	} {
 		status, _, stderr := callWith(t, "no\n", strings.Fields(line+" --pd "+u.pd)...)
 		require.Equal(t, statusUsage, status, stderr)
 		require.Contains(t, stderr, want, line)
-	}
-}
-
-func TestPromptNamesTiDBWithOnlyTheDefaultKeyspace(t *testing.T) {
-	t.Parallel()
-	for api, want := range map[sim.API]bool{sim.APIV1: false, sim.APIV2: true} {
-		line := "destroy-range --unused-since 0s --all-keyspaces --prefix tmp/ --pd " + cluster(t, sim.Config{API: api})
-		_, _, stderr := callWith(t, "no\n", strings.Fields(line)...)
-		require.Contains(t, stderr, "destroy all keys")
-		require.Equal(t, want, strings.Contains(stderr, "TiDB"), stderr)
 	}
 }
 
@@ -329,7 +268,7 @@ func TestPromptNamesNoKeyspaceWithAPIVersion1(t *testing.T) {
 	t.Parallel()
 	u := cli{t: t, pd: cluster(t, sim.Config{API: sim.APIV1})}
 	u.createShop()
-	line := "destroy-range --unused-since 0s --all-keyspaces --prefix tmp/ --pd " + u.pd
+	line := "destroy-range --unused-since 0s --prefix tmp/ --pd " + u.pd
 	_, _, stderr := callWith(t, "no\n", strings.Fields(line)...)
 	require.Contains(t, stderr, "destroy all keys")
 	require.NotContains(t, stderr, "keyspace")
