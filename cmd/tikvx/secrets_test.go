@@ -97,9 +97,10 @@ func TestSecretInPlaceOfAFileIsNotShown(t *testing.T) {
 			t.Setenv(certVariable, files.Cert)
 			t.Setenv(keyVariable, files.Key)
 			check("ping", "--pd", pd, "--"+flag, secret)
-			check("serve", "--listen=127.0.0.1:0", "--tls-cert", files.Cert, "--tls-key", files.Key, "--tls-"+flag, secret)
 			query := url.Values{"ca": {files.CA}, "cert": {files.Cert}, "key": {files.Key}}
 			query.Set(flag, secret)
+			check("serve", "--listen=127.0.0.1:0",
+				"--tls-ca", query.Get("ca"), "--tls-cert", query.Get("cert"), "--tls-key", query.Get("key"))
 			check("ping", "--pd", "tikv://"+pd+"?"+query.Encode())
 			t.Setenv(variable, secret)
 			check("ping", "--pd", pd)
