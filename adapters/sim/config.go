@@ -116,8 +116,10 @@ type Config struct {
 	// If Trace is also a view.Recorder, it receives the events as after [World.Record].
 	Trace io.Writer
 	// Epoch is the physical part of the oracle at instant 0, in milliseconds since 1970; zero means 2026-01-01.
+	// In simtest and embed.Open, zero makes PD's clock agree with time.Now.
 	Epoch int64
 	// ClusterID is the ID that PD reports, [ClusterID] when zero. Stores reject requests with another ID.
+	// In embed.Open, zero selects a random ID.
 	ClusterID uint64
 	// Reads and Writes are the capacities of each TiKV store. By default a store serves any load at once. A capacity is
 	// not a fault, so it outlasts [World.Heal]. [World.RemoveCapacity] ends it.

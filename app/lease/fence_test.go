@@ -237,7 +237,6 @@ func TestEveryOrderAndLossOfTwoCandidates(t *testing.T) {
 				written := 0
 				simtest.Exhaust(t, cfg, bounds, func(sw *simtest.World, _ *app.Client) {
 					w := newWorld(sw, mode)
-					w.Strict()
 					w.Go("ada", w.candidate(w.ada, late))
 					w.Go("bob", w.candidate(w.bob, false))
 					w.Wait()

@@ -23,7 +23,7 @@ func search(t *testing.T, bounds sim.Bounds, test func(world)) {
 	inMode := func(fast bool) func(*testing.T) {
 		return func(t *testing.T) {
 			simtest.Exhaust(t, sim.Config{}, bounds, inWorld(func(w world) {
-				if w.Strict(); fast {
+				if fast {
 					w = w.with("fast")
 				}
 				test(w)

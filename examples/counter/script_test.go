@@ -12,7 +12,6 @@ import (
 
 func TestLostCommitReply(t *testing.T) {
 	simtest.Run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
-		w.Strict() // fail if the script matches no request
 		w.Script("lose-reply verb=Commit primary times=100")
 		ctx, cancel := context.WithTimeout(w.Context(), time.Second)
 		defer cancel()

@@ -31,7 +31,6 @@ func TestOneLeader(t *testing.T) {
 // twoCandidates starts bob later than ada. It needs no assertion: two leaders have no serial order.
 func twoCandidates(apart time.Duration) simtest.Test {
 	return func(w *simtest.World, db *tikvx.Client) {
-		w.Strict()
 		w.RequireSerializable()
 		election := New(db)
 		election.unguarded = *planted

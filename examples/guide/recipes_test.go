@@ -19,7 +19,6 @@ func checkAndSearch(t *testing.T, bounds sim.Bounds, test simtest.Test) {
 	t.Run("faults", func(t *testing.T) { simtest.Check(t, sim.Config{}, test) })
 	t.Run("orders", func(t *testing.T) {
 		simtest.Exhaust(t, sim.Config{}, bounds, func(w *simtest.World, db *tikvx.Client) {
-			w.Strict()
 			test(w, db)
 		})
 	})

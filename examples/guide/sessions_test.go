@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"testing"
 	"time"
 
@@ -38,8 +37,7 @@ func TestSweeperNeverDeletesARenewedSession(t *testing.T) {
 	simtest.Check(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
 		startSessions(w, db, time.Second, "abandoned", "renewed")
 		var renewal error
-		random := rand.New(rand.NewPCG(w.Seed(), 0)) // of math/rand/v2
-		lag := time.Duration(random.IntN(8)) * time.Millisecond
+		lag := time.Duration(w.Choose(8)) * time.Millisecond
 		w.Go("user", func(ctx context.Context) error {
 			renewal = db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
 				defer time.Sleep(time.Second + lag) // virtual time

@@ -39,7 +39,6 @@ func TestAnotherWorkerTakesOver(t *testing.T) {
 
 func TestMemberComesBackAfterAnOutage(t *testing.T) {
 	simtest.RunBoth(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
-		w.Strict()
 		ctx, leave := context.WithCancel(w.Context())
 		defer leave()
 		w.Go("ada", func(context.Context) error { return work(ctx, db, "ada", nil) })

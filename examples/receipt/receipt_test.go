@@ -44,7 +44,6 @@ func TestDepositedOnce(t *testing.T) {
 	lossy := sim.Config{Faults: sim.FaultsOf(sim.FaultRequestLost, sim.FaultReplyLost)}
 	bounds := sim.Bounds{Sites: []sim.Site{sim.SiteRequestLost, sim.SiteReplyLost}, Depth: 100, Most: 2}
 	simtest.Exhaust(t, lossy, bounds, func(w *simtest.World, db *tikvx.Client) {
-		w.Strict()
 		w.Go("ada", func(ctx context.Context) error {
 			for {
 				err := deposit(ctx, db)

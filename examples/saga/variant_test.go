@@ -23,7 +23,6 @@ func commitAtStart(s *sim.World) {
 
 func TestAuditorSeesWholeSteps(t *testing.T) {
 	simtest.Exhaust(t, sim.Config{}, sim.Bounds{AllOrders: true}, func(w *simtest.World, db *tikvx.Client) {
-		w.Strict()
 		if *variant {
 			w.Do(commitAtStart)
 		}

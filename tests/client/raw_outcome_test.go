@@ -24,7 +24,6 @@ var faultyRaw = sim.Config{RawKeys: true, Faults: sim.AllFaults}
 func TestAtomicSwapsLoseNoUpdate(t *testing.T) {
 	t.Parallel()
 	simtest.Run(t, faultyRaw, func(w *simtest.World, db *tikvx.Client) {
-		w.Strict()
 		key := regionKeys[0]
 		w.NoErr(db.Raw(tikvx.Atomic()).Put(w.Context(), key, []byte("0")))
 		applied, unknown := 0, 0
@@ -73,7 +72,6 @@ func TestOnlyPlainRawWritesAreRetried(t *testing.T) {
 			if atomic {
 				options, want, outcome = []tikvx.RawOption{tikvx.Atomic()}, "late", tikvx.Unknown
 			}
-			w.Strict()
 			w.Script("lose-reply verb=RawPut client=ada")
 			ada := w.Client("ada").Raw(options...)
 			w.Go("ada", func(ctx context.Context) error {
@@ -125,7 +123,6 @@ func TestUnknownRawWriteUndoesTheNextUnlessBothAreSwaps(t *testing.T) {
 func TestRawBatchIsNotAtomic(t *testing.T) {
 	t.Parallel()
 	simtest.Run(t, sim.Config{RawKeys: true, Splits: regionKeys[1:]}, func(w *simtest.World, db *tikvx.Client) {
-		w.Strict()
 		w.Script("lose-request verb=RawBatchPut nth=2 times=1000")
 		withCallTimeout(w.Context(), func(ctx context.Context) {
 			err := db.Raw().BatchPut(ctx, []tikvx.KV{{Key: regionKeys[0], Value: b("a")}, {Key: regionKeys[1], Value: b("b")}})

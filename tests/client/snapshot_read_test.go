@@ -187,7 +187,6 @@ const callTimeout = time.Second
 func TestSnapshotReadsAreConsistent(t *testing.T) {
 	t.Parallel()
 	simtest.RunBoth(t, allFaultsConfig, func(w *simtest.World, db *tikvx.Client) {
-		w.Strict()
 		w.NoErr(writeAll(w.Context(), db, "0"))
 		w.Go("writer", func(ctx context.Context) error {
 			for i := range 20 {
@@ -239,7 +238,6 @@ func checkConsistentReads(ctx context.Context, w *simtest.World, db *tikvx.Clien
 func TestAcknowledgedCommitsAreVisibleToAllClients(t *testing.T) {
 	t.Parallel()
 	simtest.RunBoth(t, allFaultsConfig, func(w *simtest.World, db *tikvx.Client) {
-		w.Strict()
 		w.NoErr(writeAll(w.Context(), db, "000"))
 		confirmed := "000"
 		w.Go("writer", func(ctx context.Context) error {

@@ -24,7 +24,6 @@ import (
 func TestNoLostUpdates(t *testing.T) {
 	t.Parallel()
 	simtest.RunBoth(t, allFaultsConfig, func(w *simtest.World, db *tikvx.Client) {
-		w.Strict()
 		committed, unknown := 0, 0
 		for i := range 3 {
 			client := w.Client(fmt.Sprint("client-", i))
@@ -68,7 +67,6 @@ func incrementKey(ctx context.Context, db *tikvx.Client, key []byte) error {
 func TestInsertIsUnique(t *testing.T) {
 	t.Parallel()
 	simtest.RunBoth(t, allFaultsConfig, func(w *simtest.World, db *tikvx.Client) {
-		w.Strict()
 		inserted := map[string]bool{}
 		for _, name := range []string{"ada", "bob", "eve"} {
 			client := w.Client(name)
@@ -187,7 +185,6 @@ func TestWriteSkewIsPrevented(t *testing.T) {
 		require.Equal(w, 1, countOnCall(w, db))
 	})
 	simtest.RunBoth(t, allFaultsConfig, func(w *simtest.World, db *tikvx.Client) {
-		w.Strict()
 		putBothOnCall(w, db)
 		for _, pair := range [][2][]byte{{ada, bob}, {bob, ada}} {
 			client := w.Client(string(pair[0]))
@@ -245,7 +242,6 @@ func TestUpdateAbortsOnTheFunctionsError(t *testing.T) {
 	t.Parallel()
 	own := errors.New("own")
 	simtest.Run(t, allFaultsConfig, func(w *simtest.World, db *tikvx.Client) {
-		w.Strict()
 		w.Go("updates", func(ctx context.Context) error {
 			err := db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
 				if _, err := tx.Get(ctx, regionKeys[0]); !errors.Is(err, tikvx.ErrNotFound) {
@@ -278,7 +274,6 @@ func TestUpdateDoesNotRetryAnUnknownOutcome(t *testing.T) {
 
 // checkUnknownRunsOnce runs an Update whose outcome the script makes unknown, and checks that it is not retried.
 func checkUnknownRunsOnce(w *simtest.World, script string, options []tikvx.ClientOption) {
-	w.Strict()
 	w.Script(script)
 	db := w.Client("ada", options...)
 	runs := 0
@@ -301,7 +296,6 @@ func checkUnknownRunsOnce(w *simtest.World, script string, options []tikvx.Clien
 func TestGetForUpdateLosesNoUpdateUnderFaults(t *testing.T) {
 	t.Parallel()
 	simtest.RunBoth(t, allFaultsConfig, func(w *simtest.World, db *tikvx.Client) {
-		w.Strict()
 		stock := regionKeys[2]
 		w.NoErr(db.Update(w.Context(), func(_ context.Context, tx *tikvx.Txn) error { return tx.Put(stock, []byte("99")) }))
 		committed, unknown := 0, 0

@@ -41,7 +41,6 @@ func TestResetOfSignalsAffectsOnlyTheStart(t *testing.T) {
 
 func TestWritesToConnectionsCountAsChancesOfFaults(t *testing.T) {
 	simtest.Check(t, onlyCuts, testOf(func(w *simtest.World) {
-		w.Strict()
 		w.Host("gateway", func(context.Context) error { return http.ListenAndServe(":80", answer("hello")) })
 		keepCalling(w, "http://gateway")
 	}))

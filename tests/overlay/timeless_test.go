@@ -31,7 +31,7 @@ var (
 )
 
 // clockStart returns the time on PD's clock at the start of a run.
-func clockStart() time.Time { return time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC) }
+func clockStart() time.Time { return time.UnixMilli(simtest.Epoch) }
 
 // searchedTest is a test that returns the outcome of its run.
 type searchedTest func(w *simtest.World, db *app.Client) string
@@ -148,8 +148,7 @@ func TestBuildNeedsTimesOnlyInATask(t *testing.T) {
 					if inTask {
 						w.Go("builder", func(ctx context.Context) error { _ = build(ctx); return nil })
 					}
-					w.Go("reader", func(ctx context.Context) error { readX(ctx, db); return nil })
-					w.Wait()
+					besideAWriter(reader)(w, db)
 				})
 			})
 			if log != "" {

@@ -3,7 +3,7 @@ package choose
 // Bounds limit the decisions that an [Exhaustive] varies. All other choices are 0.
 type Bounds struct {
 	// Sites lists the sites to vary. If it is empty, all sites are varied. [SiteReorder] depends only on Reorderings and
-	// AllOrders.
+	// AllOrders. [SiteWorkload] includes [SiteSetUp].
 	Sites []Site
 	// Depth is the number of decisions at these sites, from the first, that are varied. With 0, none is varied; a
 	// negative value means no limit. The cluster's faults at requests are counted separately, up to the same number.
@@ -15,7 +15,8 @@ type Bounds struct {
 	// Most do not apply to reorderings.
 	Reorderings int
 	// AllOrders tries every order of the tasks' steps: calls of the client, and the commit of Update. It replaces
-	// Reorderings, and also tries every choice at [SiteWorkload]. Depth and Most apply to neither.
+	// Reorderings, and also tries every choice at [SiteWorkload]. Depth and Most apply to neither. A search whose runs
+	// do not repeat, or have too many steps, fails as incomplete.
 	AllOrders bool
 	// Reduce skips equivalent orders; the tasks must affect each other only through the cluster. It needs AllOrders or
 	// Thorough.
@@ -25,8 +26,7 @@ type Bounds struct {
 	Kills int
 	// Thorough is AllOrders, and also pauses, expiries, goroutines and late writes. A task can be paused until a lease, a
 	// TTL or a deadline has expired; the calls of goroutines are steps; and a write whose call has failed can arrive
-	// between any two later steps. Without Reduce, the code between two calls is a step too. A search whose runs do not
-	// repeat, or have too many steps, fails as incomplete.
+	// between any two later steps. Without Reduce, the code between two calls is a step too.
 	Thorough bool
 	// Expiries is how often in a run Thorough may pause tasks until something has expired; 0 means no limit. Set it if a
 	// task starts over after an expiry, because the search would otherwise never end.
@@ -66,6 +66,7 @@ func (b *Bounds) budgets() (of [numSites]budget) {
 	if b.Kills > 0 {
 		of[SiteKill] = byKills
 	}
+	of[SiteSetUp] = max(of[SiteSetUp], of[SiteWorkload])
 	return of
 }
 

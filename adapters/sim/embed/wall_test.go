@@ -27,6 +27,22 @@ func put(ctx context.Context, db *app.Client, key, value string) error {
 	return db.Update(ctx, func(_ context.Context, tx *app.Txn) error { return tx.Put([]byte(key), []byte(value)) })
 }
 
+func TestEachClusterHasItsOwnIDAndTodaysTime(t *testing.T) {
+	one, _ := openWall(t, sim.Config{})
+	other, _ := openWall(t, sim.Config{})
+	require.NotEqual(t, one.Admin().ClusterID(), other.Admin().ClusterID())
+	now, err := one.Timestamp(t.Context())
+	require.NoError(t, err)
+	require.WithinDuration(t, time.Now(), now.Time(), time.Minute)
+
+	epoch := time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
+	fixed, _ := openWall(t, sim.Config{ClusterID: 7, Epoch: epoch.UnixMilli()})
+	require.EqualValues(t, 7, fixed.Admin().ClusterID())
+	now, err = fixed.Timestamp(t.Context())
+	require.NoError(t, err)
+	require.WithinDuration(t, epoch, now.Time(), time.Minute)
+}
+
 // Like TiKV, the simulated cluster rejects a transactional key whose encoded form exceeds 8 KiB.
 func TestLongKeysAreRejected(t *testing.T) {
 	db, _ := openWall(t, sim.Config{})

@@ -19,8 +19,8 @@ import (
 //
 // The stores decide which transactions have committed, whatever their callers were told. Since that is known only
 // afterwards, check is called at the end of the run, in the order of the timestamps. It should depend on data alone,
-// and must not modify the values. Each keyspace is checked separately, and its keys have no prefix. A strict test
-// fails if check is never called.
+// and must not modify the values. Each keyspace is checked separately, and its keys have no prefix. A test with faults,
+// a script or bounds fails if check is never called.
 func (w *World) Always(name string, check func(data map[string][]byte) error) {
 	w.sched.enter()
 	if w.senders == nil {
@@ -76,9 +76,10 @@ func (w *World) checkInvariants() {
 			}
 		}
 	}
+	strict := w.strict || len(w.scripts) > 0
 	for _, inv := range w.invariants {
 		unused := fmt.Sprintf("Always(%q) has checked nothing, because no transaction committed after it", inv.name)
-		w.sometimes.merge([]condition{{name: unused, trace: inv.trace, held: inv.called || !w.strict}})
+		w.sometimes.merge([]condition{{name: unused, trace: inv.trace, held: inv.called || !strict}})
 	}
 }
 

@@ -95,12 +95,22 @@ func TestSometimesIsJudgedOverSeveralSeeds(t *testing.T) {
 	})
 }
 
-func TestStrictTestFailsIfAlwaysChecksNothing(t *testing.T) {
-	out := &fakeReporter{}
-	newTestSession(t, out, sim.Config{}, settings{seeds: 2}, "none", func(w *World, db *app.Client) {
-		w.Strict()
-		w.Always("raw", func(map[string][]byte) error { return errors.New("wrong") })
-		w.NoErr(db.Raw().Put(w.Context(), []byte("k"), []byte("v")))
-	}).run()
-	require.Contains(t, out.String(), `Always("raw") has checked nothing`)
+func TestAlwaysThatChecksNothingFailsATestWithFaults(t *testing.T) {
+	test := func(script string) Test {
+		return func(w *World, db *app.Client) {
+			w.Script(script)
+			w.Always("raw", func(map[string][]byte) error { return errors.New("wrong") })
+			w.Go("writer", func(ctx context.Context) error {
+				_ = db.Raw().Put(ctx, []byte("k"), []byte("v"))
+				return nil
+			})
+		}
+	}
+	const want = `Always("raw") has checked nothing`
+	failed, _ := runToEnd(t, messages, settings{seeds: 2}, test(""))
+	require.Contains(t, failed, want)
+	failed, _ = runToEnd(t, sim.Config{}, settings{seeds: 2}, test("busy verb=RawPut"))
+	require.Contains(t, failed, want)
+	failed, _ = runToEnd(t, sim.Config{}, settings{seeds: 2}, test(""))
+	require.Empty(t, failed)
 }

@@ -82,6 +82,7 @@ func TestTranscriptsRememberFastCommits(t *testing.T) {
 	require.NoError(t, os.WriteFile(file, []byte("seed 0x7\n"), 0o600))
 	run = newTestSession(t, t, messages, settings{replay: file}, file, func(w *World, db *app.Client) {
 		require.Equal(w, app.TwoPhase, commitMode(w, db))
+		writeInTask(w, db)
 	})
 	run.fast = true
 	run.run()

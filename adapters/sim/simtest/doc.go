@@ -52,7 +52,7 @@
 //   - a request that would crash a real store ([sim.Violation]);
 //   - with [World.RequireSerializable], committed transactions that have no serial order;
 //   - committed data that [World.Always] rejects;
-//   - with [World.Strict], a test in which no fault could happen.
+//   - faults, script lines or bounds that the test names, but that could affect none of its runs.
 //
 // [Run] reports the line of each failed check. It then shrinks the run, removing faults and delays as long as the test
 // still fails, and writes the result as a [Transcript] with comments that describe the events. Commit the transcript
@@ -76,8 +76,8 @@
 // fragment or coalesce the hosts' network writes.
 //
 // [sim.FaultSplit] splits regions at random times. Up to 16 times in a run, it also splits a region just before a
-// request, so that the request's keys fall into two regions. Without API v2, this affects only transactional requests,
-// or only raw requests if the configuration has RawKeys.
+// request, so that the request's keys fall into two regions. With Config.RawKeys and without API v2, this affects only
+// raw requests.
 //
 // # Limits of searches
 //

@@ -35,7 +35,6 @@ func reserve(ctx context.Context, db *tikvx.Client, seat, name string) (owner st
 // Two customers reserve the same seat while all faults are enabled.
 func ExampleRunBoth() {
 	simtest.RunBoth(t, sim.Config{Faults: sim.AllFaults}, func(w *simtest.World, db *tikvx.Client) {
-		w.Strict()
 		owners := map[string]bool{}
 		for _, name := range []string{"ada", "bob"} {
 			w.Go(name, func(ctx context.Context) error {
@@ -60,7 +59,6 @@ func ExampleRunBoth() {
 // A script injects one specific fault: the reply to the commit is lost.
 func ExampleWorld_Script() {
 	simtest.Run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
-		w.Strict()
 		w.Script("lose-reply verb=Commit primary times=100")
 		ctx, cancel := context.WithTimeout(w.Context(), time.Second)
 		defer cancel()

@@ -16,7 +16,6 @@ import (
 func TestSeatIsSoldOnce(t *testing.T) {
 	bounds := sim.Bounds{Thorough: true, Reduce: true, Expiries: 1}
 	simtest.Exhaust(t, sim.Config{}, bounds, func(w *simtest.World, db *tikvx.Client) {
-		w.Strict()
 		var sold [2]bool
 		for i, buyer := range []string{"ada", "bob"} {
 			w.Go(buyer, func(ctx context.Context) error {

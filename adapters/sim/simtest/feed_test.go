@@ -16,7 +16,6 @@ import (
 func TestWatcherFollowsAWriter(t *testing.T) {
 	const last = "9"
 	RunBoth(t, sim.Config{Faults: sim.AllFaults}, func(w *World, db *app.Client) {
-		w.Strict()
 		start, err := db.Timestamp(w.Context())
 		w.NoErr(err)
 		key := []byte("key")

@@ -109,7 +109,8 @@ func otherGuardRows() map[string]row {
 		}),
 		"own request": {program: ownRequest, outcomes: "sent", obstacle: "requests that it builds itself"},
 		"capacity": {
-			cfg: sim.Config{Reads: sim.Capacity{PerSecond: 10}}, program: func(s scene) string { return s.run(readX) },
+			cfg:      sim.Config{Reads: sim.Capacity{PerSecond: 10}},
+			program:  func(s scene) string { return s.runWithReaders(readX) },
 			outcomes: "key-not-found", obstacle: "stores with a capacity",
 		},
 	}
@@ -144,7 +145,7 @@ func ownRequest(s scene) string {
 	for region, err := range s.db.Admin().Regions(s, app.KeyRange{}) {
 		_, _ = direct.Call(s, must(region, err), method, nil) // the simulated store need not know the method
 	}
-	return "sent"
+	return s.runWithReaders(func(scene) string { return "sent" })
 }
 
 // taskStarter is a hook that starts a task in each call.

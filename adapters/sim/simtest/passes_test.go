@@ -159,6 +159,7 @@ func TestPassesRepeatNoRunAndKeepTheirOrder(t *testing.T) {
 // The pass that switches after calls already holds code, so its timers do not replace it by a larger one.
 func TestPassIgnoresTheTriggersOfARuleThatDoesNotApplyToIt(t *testing.T) {
 	requireOutcomes(t, rawCluster, thoroughWhole, func(w *World, _ *app.Client) string {
+		w.Choose(2)
 		if w.mode.holdsCode {
 			w.search.triggers |= onOwnTimer
 		}
@@ -277,7 +278,7 @@ func TestEachAdviceMakesFewerRuns(t *testing.T) {
 	twoLosses, allOrders := oneLoss, sim.Bounds{AllOrders: true}
 	twoLosses.Most = 2
 	readers := tasksOf(reads(2), reads(1))
-	unused := sim.Bounds{Thorough: true, Reduce: true, Kills: 2, Most: 2, Expiries: 1}
+	unused := sim.Bounds{Thorough: true, Reduce: true, Most: 2, Expiries: 1}
 	for name, c := range map[string]struct {
 		cfg    sim.Config
 		bounds sim.Bounds
@@ -292,7 +293,7 @@ func TestEachAdviceMakesFewerRuns(t *testing.T) {
 		"an expiry":     {rawCluster, oneExpiry, tasksOf(puts), nil},
 		"losses":        {lostReplies, twoLosses, tasksOf(puts, puts), []string{"set Most to 1", fewer}},
 		"a loss":        {lostReplies, oneLoss, tasksOf(puts), []string{fewer}},
-		"a kill":        {sim.Config{}, sim.Bounds{Kills: 1}, process, []string{"lower Kills"}},
+		"a kill":        {sim.Config{}, sim.Bounds{Kills: 2}, process, []string{"lower Kills"}},
 		"unused bounds": {rawCluster, unused, tasksOf(reads(3)), []string{wrap}},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -46,7 +46,7 @@ func TestPictureThatCannotBeWrittenChangesNoResult(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "x.log")
 	require.NoError(t, os.WriteFile(file, []byte("seed 0x1\n"), 0o600))
 	s, out := settings{seeds: 1, html: filepath.Join(file, "below a file.html")}, &fakeReporter{}
-	newTestSession(t, out, messages, s, "", func(*World, *app.Client) {}).run()
+	newTestSession(t, out, messages, s, "", writeInTask).run()
 	require.Empty(t, out.String())
 	require.Contains(t, out.logged.String(), "no picture")
 

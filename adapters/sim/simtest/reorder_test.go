@@ -20,7 +20,6 @@ import (
 func orders(t *testing.T, reorderings int, calls ...int) (seen []string, out *fakeReporter) {
 	set, out := map[string]bool{}, &fakeReporter{}
 	newTestSession(t, out, sim.Config{}, settings{}, "", func(w *World, db *app.Client) {
-		w.Strict()
 		order, began := "", time.Now()
 		for i, n := range calls {
 			w.Go(string(rune('a'+i)), func(ctx context.Context) error {
@@ -70,7 +69,9 @@ func TestHeldTaskContinuesWhenTheOtherEnds(t *testing.T) {
 
 func TestOrderIsVariedOnlyOnRequest(t *testing.T) {
 	seen, out := orders(t, 0, 2, 1)
-	require.Equal(t, []string{"aab"}, seen)
+	require.Empty(t, seen)
+	require.Contains(t, out.String(), "the search would make one run")
+	_, out = orders(t, 1, 2, 1)
 	require.Contains(t, out.logged.String(), "Depth is 0, so no fault and no delay was varied")
 
 	_, out = orders(t, 1, 2)

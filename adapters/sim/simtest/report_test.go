@@ -73,7 +73,6 @@ func TestLogSaysWhatTheApplicationMet(t *testing.T) {
 	logged := func(faults sim.FaultSet) string {
 		out := &fakeReporter{}
 		newTestSession(t, out, sim.Config{Faults: faults}, settings{seeds: 6}, "none", func(w *World, db *app.Client) {
-			w.Strict()
 			writeInProcess(w, db)
 		}).run()
 		require.Empty(t, out.String())

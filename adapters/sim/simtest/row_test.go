@@ -48,15 +48,21 @@ func race(setup func(scene), task, rival action, outcomes string) row {
 	}}
 }
 
-// switchesOff returns the row of a single task, which prepare returns.
+// switchesOff returns the row of the task that prepare returns.
 func switchesOff(obstacle string, prepare func(scene) (task func())) row {
 	return row{obstacle: obstacle, outcomes: "done", program: func(s scene) string {
 		task := prepare(s)
-		return s.run(func(scene) string {
+		return s.runWithReaders(func(scene) string {
 			task()
 			return "done"
 		})
 	}}
+}
+
+// runWithReaders runs a task and two readers, so that there are orders to search even if the task takes no step.
+func (s scene) runWithReaders(task action) string {
+	result, _, _ := strings.Cut(s.run(task, readX, readX), "/")
+	return result
 }
 
 // scene is the context of a row's program.

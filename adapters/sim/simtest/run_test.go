@@ -144,7 +144,10 @@ func TestEverySequenceIsRun(t *testing.T) {
 
 func TestOneSeedOneTranscript(t *testing.T) {
 	runs := 0
-	count := func(*World, *app.Client) { runs++ }
+	count := func(w *World, db *app.Client) {
+		runs++
+		writeInTask(w, db)
+	}
 	trace := filepath.Join(t.TempDir(), "trace")
 	newTestSession(t, t, messages, settings{only: true, seed: 7, seeds: 1, trace: trace}, "", count).run()
 	require.Equal(t, 1, runs)
@@ -215,7 +218,7 @@ func TestDivergingRunsAreReported(t *testing.T) {
 }
 
 func TestRunUsesFlags(t *testing.T) {
-	Run(t, messages, func(w *World, db *app.Client) { w.NoErr(write(w.Context(), db, "k")) })
+	Run(t, messages, writeInTask)
 	_, err := os.Stat("testdata")
 	require.ErrorIs(t, err, os.ErrNotExist)
 }

@@ -2,6 +2,7 @@ package simtest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"testing"
 
@@ -29,7 +30,7 @@ func TestEachTestMeetsATornBatch(t *testing.T) {
 			torn = torn || len(pairs) == 1 && pairs[0].Key[0] == 'w'
 		}
 	}
-	cfg := sim.Config{RawKeys: true, Faults: sim.AllFaults | sim.AppFaults}
+	cfg := sim.Config{Faults: sim.AllFaults | sim.AppFaults}
 	for first := uint64(0); first < 5*defaultSeeds; first += defaultSeeds {
 		torn = false
 		for i := uint64(0); i < 2*defaultSeeds && !torn; i++ {
@@ -66,19 +67,23 @@ func TestRequestsAreSplitInHalfOfTheRuns(t *testing.T) {
 		cfg           sim.Config
 		prepare, call func(context.Context, *app.Client) error
 	}{
-		"commit":       {sim.Config{}, commit, commit},
-		"scan":         {sim.Config{}, commit, scan()},
-		"reverse scan": {sim.Config{}, commit, scan(app.Reverse())},
-		"raw batch":    {sim.Config{RawKeys: true}, batch, batch},
-		"raw range":    {sim.Config{RawKeys: true}, batch, deleteRange},
-		"v2 scan":      {sim.Config{API: sim.APIV2}, commit, scan()},
-		"v2 raw batch": {sim.Config{API: sim.APIV2}, batch, batch},
+		"commit":            {sim.Config{}, commit, commit},
+		"scan":              {sim.Config{}, commit, scan()},
+		"reverse scan":      {sim.Config{}, commit, scan(app.Reverse())},
+		"raw batch":         {sim.Config{RawKeys: true}, batch, batch},
+		"raw range":         {sim.Config{RawKeys: true}, batch, deleteRange},
+		"default raw batch": {sim.Config{}, batch, batch},
+		"mixed raw batch":   {sim.Config{}, commit, batch},
+		"v2 scan":           {sim.Config{API: sim.APIV2}, commit, scan()},
+		"v2 raw batch":      {sim.Config{API: sim.APIV2}, batch, batch},
 	} {
-		test := func(w *World, db *app.Client) {
+		test := func(w *World, _ *app.Client) {
+			var opts []app.ClientOption
 			if c.cfg.API == sim.APIV2 {
-				db = w.Client("v2", app.WithKeyspace("DEFAULT"))
+				opts = append(opts, app.WithKeyspace("DEFAULT"))
 			}
-			w.NoErr(c.prepare(w.Context(), db))
+			w.NoErr(c.prepare(w.Context(), w.Client("set-up", opts...)))
+			db := w.Client("ada", opts...)
 			w.Go("ada", func(ctx context.Context) error { return c.call(ctx, db) })
 		}
 		const seeds = 4
@@ -104,4 +109,47 @@ func TestRequestsAreSplitInHalfOfTheRuns(t *testing.T) {
 		require.Equal(t, seeds, offered, name)
 		require.NotZero(t, split, name)
 	}
+}
+
+// A split inside a raw batch leaves a boundary that is no encoded key.
+func TestTransactionsWorkAmongRawBoundaries(t *testing.T) {
+	raw := [][]byte{[]byte("cache/1"), []byte("cache/2"), []byte("cache/3")}
+	keys := []string{"a", "cache/2", "cache/2x", "cache/3"}
+	Check(t, sim.Config{}, func(w *World, db *app.Client) {
+		w.NoErr(write(w.Context(), db, keys[1]))
+		cache := w.Client("cache")
+		w.Go("cache", func(ctx context.Context) error {
+			_ = cache.Raw().BatchDelete(ctx, raw)
+			return nil
+		})
+		w.Wait()
+		for _, key := range keys {
+			w.NoErr(write(w.Context(), db, key))
+		}
+		s, err := db.Snapshot(w.Context())
+		w.NoErr(err)
+		var scanned []string
+		for kv, err := range s.Scan(w.Context()) {
+			w.NoErr(err)
+			scanned = append(scanned, string(kv.Key))
+		}
+		require.Equal(w, keys, scanned)
+	})
+}
+
+// The decisions at the site split-request count no raw request, unless the configuration has RawKeys.
+func TestRawRequestsDoNotShiftOtherSplits(t *testing.T) {
+	stored, err := ParseTranscript("seed 0x1\nrequests split\nclasses split\nsplit-request 0=1\n")
+	require.NoError(t, err)
+	a, b := []byte("a"), []byte("b")
+	r := Replay(t, sim.Config{}, stored, func(w *World, db *app.Client) {
+		cache := w.Client("cache")
+		w.Go("ada", func(ctx context.Context) error {
+			w.NoErr(cache.Raw().BatchDelete(ctx, [][]byte{a, b}))
+			require.Zero(w, w.sim.Counts()[sim.FaultSplit])
+			return db.Update(ctx, func(_ context.Context, tx *app.Txn) error { return errors.Join(tx.Put(a, a), tx.Put(b, b)) })
+		})
+	})
+	require.Empty(t, r.Failures)
+	require.EqualValues(t, 1, r.Counts[sim.FaultSplit])
 }

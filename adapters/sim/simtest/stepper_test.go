@@ -192,7 +192,6 @@ func TestOthersStepWhileAFaultDelaysACall(t *testing.T) {
 
 func TestKillsHaveABudgetOfTheirOwn(t *testing.T) {
 	test := func(w *World, _ *app.Client) (starts string) {
-		w.Strict()
 		w.Process("p", func(ctx context.Context, db *app.Client) error {
 			starts += "s"
 			starts += sees(ctx, w, db, "x")

@@ -26,27 +26,21 @@ func writeInTask(w *World, db *app.Client) {
 	w.Wait()
 }
 
-// runToEnd runs a test and returns its errors and its log. A test that is not strict must pass.
+// runToEnd runs a test and returns its errors and its log.
 func runToEnd(t *testing.T, cfg sim.Config, s settings, test Test) (failed, logged string) {
 	t.Helper()
-	lenient := &fakeReporter{}
-	newTestSession(t, lenient, cfg, s, "none", test).run()
-	require.Empty(t, lenient.String(), "only strict tests fail")
 	out := &fakeReporter{}
-	newTestSession(t, out, cfg, s, "none", func(w *World, db *app.Client) { w.Strict(); test(w, db) }).run()
-	require.Equal(t, out.Len() == 0, lenient.logged.String() == strings.TrimSuffix(out.logged.String(), noFailedCall))
-	return out.String(), lenient.logged.String()
+	newTestSession(t, out, cfg, s, "none", test).run()
+	return out.String(), out.logged.String()
 }
 
-// A passing test reports the reason why no fault could happen.
+// A test whose faults could not happen fails with the reason.
 func TestMissingFaultsAreExplained(t *testing.T) {
 	for name, c := range map[string]struct {
 		cfg  sim.Config
 		test Test
 		want string
 	}{
-		"none is allowed": {sim.Config{}, writeInTask,
-			"no fault could happen: Config.Faults is empty, and the test injects none with World.Script or World.Do"},
 		"go statements": {sim.Config{Faults: sim.AllFaults}, func(w *World, db *app.Client) {
 			w.Do(func(world *sim.World) { world.Split([]byte("5")) })
 			var tasks sync.WaitGroup
@@ -74,18 +68,18 @@ func TestMissingFaultsAreExplained(t *testing.T) {
 			"no fault could happen: the tasks ended before the first opportunity for a fault"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			failed, logged := runToEnd(t, c.cfg, settings{seeds: shortSeeds}, c.test)
+			failed, _ := runToEnd(t, c.cfg, settings{seeds: shortSeeds}, c.test)
 			require.Equal(t, c.want, failed)
-			require.Contains(t, logged, c.want)
 		})
 	}
 }
 
-func TestTestsWithFaultsAreStrict(t *testing.T) {
+func TestTestsThatExerciseWhatTheyNamePass(t *testing.T) {
 	for name, c := range map[string]struct {
 		cfg  sim.Config
 		test Test
 	}{
+		"no faults":     {sim.Config{}, writeInTask},
 		"tasks":         {sim.Config{Faults: sim.AllFaults}, writeInTask},
 		"rare faults":   {sim.Config{Faults: sim.FaultsOf(sim.FaultReset)}, writeInTask},
 		"region faults": {sim.Config{Faults: sim.FaultsOf(sim.FaultSplit), Disturbance: time.Millisecond}, writeInTask},
@@ -117,10 +111,9 @@ func TestTasksAfterWait(t *testing.T) {
 			w.Wait()
 		}
 	}
-	failed, logged := runToEnd(t, sim.Config{Faults: sim.AllFaults}, settings{seeds: 20}, rounds(func(*sim.World) {}))
+	failed, _ := runToEnd(t, sim.Config{Faults: sim.AllFaults}, settings{seeds: 20}, rounds(func(*sim.World) {}))
 	require.Equal(t, at+": no fault could affect this task: World.Wait had stopped all faults; "+
 		"test each round in a run of its own", failed)
-	require.Contains(t, logged, failed)
 	failed, _ = runToEnd(t, sim.Config{Faults: sim.AllFaults}, settings{seeds: shortSeeds},
 		rounds(func(world *sim.World) { world.Crash(1) }))
 	require.Empty(t, failed)
@@ -138,7 +131,7 @@ func TestTasksAfterWait(t *testing.T) {
 	require.Empty(t, failed)
 }
 
-// A script line without effect is reported with its position, in the log or as a failure of a strict test.
+// A script line without effect fails the test, which names its position.
 func TestScriptLinesThatStrikeNothing(t *testing.T) {
 	var at string
 	for script, want := range map[string]string{
@@ -156,7 +149,7 @@ func TestScriptLinesThatStrikeNothing(t *testing.T) {
 		failed, logged := runToEnd(t, sim.Config{}, settings{seeds: shortSeeds}, test)
 		want = at + ": script line 2, " + want
 		require.Equal(t, want, failed)
-		require.Contains(t, logged, "faults that happened: busy=5\n"+want)
+		require.Contains(t, logged, "faults that happened: busy=5")
 	}
 	// An ineffective line is also reported if its script is passed directly to the cluster.
 	failed, _ := runToEnd(t, sim.Config{}, settings{seeds: 1}, func(w *World, db *app.Client) {
@@ -166,7 +159,24 @@ func TestScriptLinesThatStrikeNothing(t *testing.T) {
 	require.Equal(t, at+`: script line 1, "crash store=9", can never match: there is no store 9, only 1 to 3`, failed)
 }
 
-// With few seeds, a strict test fails only for findings that do not depend on the seed.
+func TestScriptLineMustStrikeInEitherCommitMode(t *testing.T) {
+	test := func(script string) Test {
+		return func(w *World, db *app.Client) {
+			w.Script(script)
+			w.NoErr(write(w.Context(), db, "visits"))
+		}
+	}
+	t.Run("one", func(t *testing.T) {
+		RunBoth(t, sim.Config{}, test("lose-reply verb=Commit"))
+		Check(t, sim.Config{}, test("lose-reply verb=Commit"))
+	})
+	t.Run("neither", func(t *testing.T) {
+		out := outputOfFailure(t, func() { RunBoth(t, sim.Config{}, test("lose-reply verb=Prewrite key=visit")) })
+		require.Regexp(t, `\.go:\d+: strict_test.go:\d+: script line 1, .*, has matched no request`, out)
+	})
+}
+
+// With few seeds, a test fails only for findings that do not depend on the seed.
 func TestFewSeedsReportOnlyCertainFindings(t *testing.T) {
 	rare := func(w *World, db *app.Client) {
 		if w.Seed() == 4 {
@@ -194,7 +204,7 @@ func TestFewSeedsReportOnlyCertainFindings(t *testing.T) {
 func TestPassingTestLogsItsFaults(t *testing.T) {
 	_, logged := runToEnd(t, sim.Config{Seed: 0x10, Faults: sim.AllFaults}, settings{seeds: 20}, writeInTask)
 	require.Regexp(t, `^20 seeds from 0x10 passed; faults that happened: [a-z-]+=\d+ [-a-z0-9= ]+\nthe application met.*$`,
-		logged)
+		strings.TrimSuffix(logged, noFailedCall))
 	_, logged = runToEnd(t, messages, settings{only: true, seed: 7, seeds: 1}, writeInTask)
 	require.Contains(t, logged, "seed 0x7 passed; faults that happened: ")
 
@@ -207,39 +217,47 @@ func TestPassingTestLogsItsFaults(t *testing.T) {
 	require.Contains(t, logged, "the transcript "+file+" passed; ")
 }
 
-// An exhaustive search whose bounds exclude all faults is reported.
-func TestSequencesWithoutFaults(t *testing.T) {
-	strict := func(w *World, db *app.Client) { w.Strict(); writeInTask(w, db) }
-	lost := []sim.Site{sim.SiteRequestLost}
+func TestSearchThatWouldTestNothingFails(t *testing.T) {
+	lost, kills := []sim.Site{sim.SiteRequestLost}, sim.Config{Faults: sim.FaultsOf(sim.FaultKill)}
+	process := func(w *World, _ *app.Client) string {
+		w.Process("p", func(ctx context.Context, db *app.Client) error {
+			_, _ = db.Timestamp(ctx) // restarts a search with Reduce
+			_ = write(ctx, db, "k")
+			return nil
+		})
+		return ""
+	}
 	for name, c := range map[string]struct {
 		cfg    sim.Config
 		bounds sim.Bounds
 		want   string
 	}{
-		"faults":          {messages, sim.Bounds{Sites: lost, Depth: 5, Most: 1}, ""},
-		"no depth":        {messages, sim.Bounds{Sites: lost}, "Bounds.Depth is 0"},
-		"another fault":   {messages, sim.Bounds{Sites: []sim.Site{sim.SiteReset}, Depth: 5}, "the Bounds exclude"},
-		"none is allowed": {sim.Config{}, sim.Bounds{Sites: lost, Depth: 5}, "Config.Faults is empty"},
+		"faults":         {messages, sim.Bounds{Sites: lost, Depth: 5, Most: 1}, ""},
+		"only delays":    {sim.Config{}, sim.Bounds{Sites: []sim.Site{sim.SiteDelay}, Depth: 1}, ""},
+		"allowed kills":  {kills, sim.Bounds{Kills: 1}, ""},
+		"kills as sites": {sim.Config{}, sim.Bounds{Kills: 1, Sites: []sim.Site{sim.SiteKill}}, ""},
+
+		"no depth":      {messages, sim.Bounds{AllOrders: true, Sites: lost, Most: 1}, "simtest: Bounds.Depth is 0"},
+		"only a class":  {messages, sim.Bounds{AllOrders: true, Kills: 1}, "simtest: Bounds.Depth is 0"},
+		"another fault": {lostReplies, sim.Bounds{Sites: lost, Depth: 5}, "simtest: Bounds.Sites has no site"},
+		"only a site":   {sim.Config{}, sim.Bounds{Kills: 1, Sites: lost, Depth: 5}, "add their classes: request-lost"},
+		"zero bounds":   {sim.Config{}, sim.Bounds{}, "simtest: Bounds.AllOrders"},
+
+		"one task":     {sim.Config{}, onlyOrders, "no task could be reordered"},
+		"an idle site": {sim.Config{}, sim.Bounds{Sites: []sim.Site{sim.SiteMerge}, Depth: -1}, "has varied nothing"},
+		"too shallow":  {messages, sim.Bounds{Sites: []sim.Site{sim.SiteOracleDelay, lost[0]}, Depth: 1}, "Bounds exclude"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			out := &fakeReporter{}
-			newTestSession(t, out, c.cfg, settings{}, "none", strict).exhaust(c.bounds)
-			require.Contains(t, out.String(), c.want)
-			require.Equal(t, c.want == "", out.Len() == 0)
-			require.Contains(t, out.logged.String(), " sequences of decisions passed; ")
+			got := searchFor(t, c.cfg, c.bounds, process)
+			require.Contains(t, got.failure, c.want)
+			require.Equal(t, c.want == "", got.failure == "", got.failure)
+			require.Equal(t, strings.HasPrefix(got.failure, "simtest: Bounds."), got.runs == 0, "it fails at once")
 		})
 	}
 }
 
-func TestStrictFailsASearchThatMissesOrders(t *testing.T) {
-	search := func(strict bool, tasks ...taskFunc) searched {
-		return searchFor(t, rawCluster, onlyOrders, func(w *World, db *app.Client) string {
-			if strict {
-				w.Strict()
-			}
-			return tasksOf(tasks...)(w, db)
-		})
-	}
+func TestSearchThatMissesOrdersFails(t *testing.T) {
+	search := func(tasks ...taskFunc) searched { return searchFor(t, rawCluster, onlyOrders, tasksOf(tasks...)) }
 	reads := func(n int) taskFunc {
 		return func(ctx context.Context, _ *World, db *app.Client) string {
 			for i := range n {
@@ -248,8 +266,8 @@ func TestStrictFailsASearchThatMissesOrders(t *testing.T) {
 			return ""
 		}
 	}
-	require.Empty(t, search(true, reads(2), reads(1)).failure)
-	long := search(true, reads(maxDecisions+1), reads(1))
+	require.Empty(t, search(reads(2), reads(1)).failure, "independent tasks")
+	long := search(reads(maxDecisions+1), reads(1))
 	require.Contains(t, long.failure, "incomplete: a run has more than 1000 steps")
 
 	runs := 0
@@ -257,13 +275,5 @@ func TestStrictFailsASearchThatMissesOrders(t *testing.T) {
 		runs++
 		return fmt.Sprint(w.Choose(1 + min(runs, 2)))
 	}
-	require.Contains(t, search(true, drifts).failure, "incomplete: its runs do not repeat")
-
-	runs = 0
-	lenient := search(false, drifts, func(_ context.Context, w *World, _ *app.Client) string {
-		w.search.limits.add(limitSteps)
-		return ""
-	})
-	require.Empty(t, lenient.failure)
-	require.Regexp(t, "varied for only 1000 steps.* did not repeat", lenient.report)
+	require.Contains(t, search(drifts).failure, "incomplete: its runs do not repeat")
 }

@@ -15,7 +15,6 @@ import (
 func TestTTLEndsWithinAShorterDeadline(t *testing.T) {
 	bounds := sim.Bounds{Thorough: true, Reduce: true, Expiries: 1}
 	simtest.Exhaust(t, sim.Config{RawKeys: true}, bounds, func(w *simtest.World, db *app.Client) {
-		w.Strict()
 		w.Go("holder", func(ctx context.Context) error {
 			lock := []byte("lock")
 			w.NoErr(db.Raw().Put(ctx, lock, lock, app.TTL(15*time.Second)))
@@ -32,7 +31,6 @@ func TestTTLEndsWithinAShorterDeadline(t *testing.T) {
 func TestLongLeaseEndsWithinAnUpdate(t *testing.T) {
 	bounds := sim.Bounds{Thorough: true, Reduce: true, Expiries: 1}
 	simtest.Exhaust(t, sim.Config{}, bounds, func(w *simtest.World, db *app.Client) {
-		w.Strict()
 		w.Go("leader", func(ctx context.Context) error {
 			const ttl = 5 * time.Minute
 			l, err := lease.TryAcquire(ctx, db, []byte("leader"), lease.TTL(ttl))

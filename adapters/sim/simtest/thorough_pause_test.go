@@ -169,7 +169,9 @@ func TestThoroughPausesALeaderWithItsRenewals(t *testing.T) {
 	})
 	requireOutcomes(t, sim.Config{}, oneExpiry, test, "expired false, noticed false", "expired false, noticed true",
 		"expired true, noticed false", "expired true, noticed true")
-	plain := requireOutcomes(t, sim.Config{}, onlyOrders, test, "expired false, noticed false")
+	plain := searchFor(t, sim.Config{}, onlyOrders, test)
+	require.Equal(t, []string{"expired false, noticed false"}, plain.outcomes)
+	require.Contains(t, plain.failure, "no task could be reordered")
 	require.Regexp(t, "without Bounds.Thorough.*no lease has expired", plain.report)
 }
 
@@ -279,11 +281,11 @@ func TestThoroughPausesTransactionsWithoutEndingThem(t *testing.T) {
 // A task that polls must look again after an expiry, although no step has changed the data.
 func TestThoroughCountsAnExpiredKeyAsNewData(t *testing.T) {
 	requireOutcomes(t, rawCluster, oneExpiry, func(w *World, db *app.Client) string {
-		st := w.steps.state
-		w.NoErr(db.Raw().Put(w.Context(), []byte("k"), []byte("v"), app.TTL(time.Second)))
+		st, ttl := w.steps.state, time.Second<<w.Choose(2)
+		w.NoErr(db.Raw().Put(w.Context(), []byte("k"), []byte("v"), app.TTL(ttl)))
 		st.readData()
 		live := st.data
-		time.Sleep(2 * time.Second)
+		time.Sleep(ttl + time.Second)
 		rawValue(w.Context(), db, "k")
 		st.readData()
 		return fmt.Sprint(st.data != live)

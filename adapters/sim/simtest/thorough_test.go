@@ -144,7 +144,9 @@ func TestThoroughOrdersGoroutines(t *testing.T) {
 	reader := func(ctx context.Context, w *World, db *app.Client) string { return sees(ctx, w, db, "a") }
 	siblings := tasksOf(inGoroutines(writer("a"), reader))
 	requireOutcomes(t, sim.Config{}, thoroughReduced, siblings, ".", "a")
-	plain := requireOutcomes(t, sim.Config{}, onlyOrders, siblings, ".")
+	plain := searchFor(t, sim.Config{}, onlyOrders, siblings)
+	require.Equal(t, []string{"."}, plain.outcomes)
+	require.Contains(t, plain.failure, "no task could be reordered")
 	require.Contains(t, plain.report, "goroutines have run in only one order")
 }
 
@@ -194,8 +196,6 @@ func TestThoroughFailsAsIncomplete(t *testing.T) {
 	})
 	require.Regexp(t, "incomplete: its runs do not repeat.*cmd/simtest",
 		searchFor(t, sim.Config{}, thoroughReduced, drifting).failure)
-	runs = 0
-	require.Empty(t, searchFor(t, sim.Config{}, onlyOrders, drifting).failure)
 
 	long := searchFor(t, rawCluster, thoroughReduced, tasksOf(func(ctx context.Context, _ *World, db *app.Client) string {
 		for i := range maxDecisions + 1 {
@@ -228,15 +228,16 @@ func TestThoroughStatesDifferInWhatLaterMovesDependOn(t *testing.T) {
 		"a late write":     func(s *stepper) { s.late[0].path++ },
 	} {
 		var d kernel.Digest
-		requireOutcomes(t, sim.Config{}, sim.Bounds{Thorough: true, Reduce: true, Expiries: 2},
-			func(w *World, _ *app.Client) string {
-				s := *w.steps
-				s.members, s.leases, s.late = []*actor{{}}, []*heldLease{{ctx: w.ctx}}, []*sentWrite{{}}
-				change(&s)
-				s.state.visit(&s, 2)
-				d = s.state.path
-				return ""
-			}, "")
+		bounds := sim.Bounds{AllOrders: true, Thorough: true, Reduce: true, Expiries: 2}
+		p := plan{mode: searchMode(0, &bounds), exhaustive: sim.NewExhaustive(bounds)}
+		r := attempt(t, sim.Config{}, p, func(w *World, _ *app.Client) {
+			s := *w.steps
+			s.members, s.leases, s.late = []*actor{{}}, []*heldLease{{ctx: w.ctx}}, []*sentWrite{{}}
+			change(&s)
+			s.state.visit(&s, 2)
+			d = s.state.path
+		})
+		require.Empty(t, r.Failures)
 		require.Empty(t, seen[d], name)
 		seen[d] = name
 	}

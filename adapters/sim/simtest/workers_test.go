@@ -102,7 +102,6 @@ var subjects = map[string]func(*testing.T){
 // searchAppenders searches three tasks that append their names to a key. The given final value fails the test.
 func searchAppenders(t *testing.T, wrong string) {
 	Exhaust(t, rawCluster, sim.Bounds{AllOrders: true, Reduce: true}, func(w *World, db *app.Client) {
-		w.Strict()
 		variant := w.Choose(4)
 		for _, name := range []string{"a", "b", "c"} {
 			w.Go(name, func(ctx context.Context) error {

@@ -292,9 +292,34 @@ func TestStrayGoroutineMayUseClient(t *testing.T) {
 	require.Equal(t, one.Hash, Try(t, sim.Config{}, 1, test).Hash)
 }
 
-// With Epoch, the test's clock agrees with PD's clock.
-func TestEpochAlignsClocks(t *testing.T) {
-	r := Try(t, sim.Config{Epoch: Epoch}, 1, func(w *World, db *app.Client) {
+func TestChooseVariesTheSetUp(t *testing.T) {
+	var setUp, inTask int
+	test := func(w *World, _ *app.Client) {
+		setUp = w.Choose(4)
+		w.Go("t", func(context.Context) error { inTask = w.Choose(4); return nil })
+	}
+	seen := map[int]bool{}
+	for seed := range uint64(defaultSeeds) {
+		transcript := Try(t, sim.Config{}, seed, test).Transcript
+		seen[setUp] = true
+		want := [2]int{setUp, inTask}
+		Replay(t, sim.Config{}, transcript, test)
+		require.Equal(t, want, [2]int{setUp, inTask})
+	}
+	require.Len(t, seen, 4)
+
+	stored, err := ParseTranscript("seed 0x1\nworkload 0=3\n")
+	require.NoError(t, err)
+	Replay(t, sim.Config{}, stored, test)
+	require.Equal(t, [2]int{0, 3}, [2]int{setUp, inTask}, "the set-up does not shift the tasks' choices")
+
+	bounds := sim.Bounds{Sites: []sim.Site{sim.SiteWorkload}, Depth: -1}
+	got := searchFor(t, sim.Config{}, bounds, func(w *World, _ *app.Client) string { return fmt.Sprint(w.Choose(2)) })
+	require.Equal(t, []string{"0", "1"}, got.outcomes)
+}
+
+func TestPDsClockAgreesWithTheTests(t *testing.T) {
+	r := Try(t, sim.Config{}, 1, func(w *World, db *app.Client) {
 		for range 3 {
 			now, err := db.Timestamp(w.Context())
 			w.NoErr(err)

@@ -56,7 +56,6 @@ func begin(w *simtest.World, db *tikvx.Client) *tikvx.Txn {
 
 func TestNoSeatIsSoldTwice(t *testing.T) {
 	simtest.RunBoth(t, sim.Config{Faults: sim.AllFaults}, func(w *simtest.World, db *tikvx.Client) {
-		w.Strict()
 		put(w, db, "free", "100")
 		sold, unknown := 0, 0
 		for i := range 3 {

@@ -101,7 +101,6 @@ func TestIndexUnderFaults(t *testing.T) {
 	t.Chdir(t.TempDir())
 	cfg := sim.Config{Faults: sim.AllFaults, Splits: [][]byte{products.Key("")}}
 	simtest.RunBoth(t, cfg, func(w *simtest.World, db *tikvx.Client) {
-		w.Strict()
 		w.RequireSerializable()
 		w.NoErr(setPrice(w.Context(), db, "cup", 1))
 		for _, clerk := range []string{"ada", "bob"} {

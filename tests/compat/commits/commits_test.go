@@ -161,7 +161,6 @@ func TestOutcomesAreTrue(t *testing.T) {
 	cfg := twoRegions
 	cfg.Faults = sim.FaultsOf(sim.FaultRequestLost, sim.FaultReplyLost, sim.FaultCrash)
 	simtest.RunBoth(t, cfg, func(w *simtest.World, db *tikvx.Client) {
-		w.Strict()
 		w.Script("lose-reply verb=Prewrite nth=2")
 		results := make([]error, 4)
 		w.Go("writer", func(ctx context.Context) error {

@@ -244,8 +244,8 @@ func TestEveryOrder(t *testing.T) {
 		return most
 	}
 	reordered := sim.Bounds{Reorderings: 1}
-	got := fmt.Sprint(bookings(sim.Bounds{}, false), bookings(reordered, false), bookings(reordered, true))
-	if got != "1 2 1" {
-		t.Errorf("bookings in one order, in every order, and with a guard: %s, want 1 2 1", got)
+	got := fmt.Sprint(bookings(reordered, false), bookings(reordered, true))
+	if got != "2 1" {
+		t.Errorf("bookings without and with a guard: %s, want 2 1", got)
 	}
 }

@@ -178,7 +178,7 @@ func TestRelease_16f36704_FlashbackIsResumed(t *testing.T) {
 		job.Cluster != sim.ClusterID || job.To >= job.StartTS {
 		t.Errorf("%+v", job)
 	}
-	try(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+	try(t, sim.Config{Epoch: 1767225600000}, func(w *simtest.World, db *tikvx.Client) {
 		past(w, db)
 		time.Sleep(time.Minute)
 		for _, b := range barriers {

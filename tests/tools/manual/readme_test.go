@@ -2,7 +2,6 @@ package manual_test
 
 import (
 	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -27,32 +26,6 @@ func pages(t *testing.T) []string {
 	require.NoError(t, err)
 	require.Contains(t, paths, "README.md")
 	return paths
-}
-
-// unindent removes leading and trailing white space from each line.
-func unindent(text string) string {
-	var lines []string
-	for line := range strings.Lines(text) {
-		lines = append(lines, strings.TrimSpace(line))
-	}
-	return strings.TrimSpace(strings.Join(lines, "\n"))
-}
-
-// Every simulation test that users may copy begins with w.Strict(), so that it fails if no fault could be injected.
-func TestExamplesAreStrict(t *testing.T) {
-	files, err := filepath.Glob("examples/*/*_test.go")
-	require.NoError(t, err)
-	files = append(files, "adapters/sim/simtest/example_test.go", "adapters/sim/simtest/doc.go")
-	found := 0
-	for _, file := range append(files, pages(t)...) {
-		text := unindent(strings.ReplaceAll(readFile(t, file), "//\t", ""))
-		for _, begin := range regexp.MustCompile(`simtest\.(?:Run|RunBoth|Exhaust)\(t, .*\{\n.*`).FindAllString(text, -1) {
-			require.Contains(t, begin, "\nw.Strict()", file)
-			found++
-		}
-		found += strings.Count(text, "simtest.Check(t, ") // Check is always strict
-	}
-	require.Greater(t, found, 8)
 }
 
 func readFile(t *testing.T, name string) string {
