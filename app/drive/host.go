@@ -45,6 +45,9 @@ type Host struct {
 	Direct bool
 	// Until returns the time left until a context's deadline; nil means time.Until.
 	Until func(deadline time.Time) time.Duration
+	// WallClock returns the time of a clock that also advances while the machine sleeps. The cached GC safe point expires
+	// by it. nil means time.Now or, if Direct is set, that there is no such clock.
+	WallClock func() time.Time
 	// Enter, if not nil, is called at the start of every use of the driver, before shared state is accessed. A simulated
 	// host whose callers are ordinary goroutines blocks them in Enter, and releases them one at a time.
 	Enter func()

@@ -2,6 +2,7 @@ package gc_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -75,5 +76,27 @@ func TestCheckUsesValidCachedSafePoint(t *testing.T) {
 		require.Equal(t, tt.done, c.Done(), "%+v", tt)
 		require.Equal(t, tt.code, c.Failure().Code, "%+v", tt)
 		require.Equal(t, tt.done, len(out.List) == 0)
+	}
+}
+
+func TestMayBePassed(t *testing.T) {
+	const now = 100 * time.Minute
+	at := func(d time.Duration) ports.Timestamp { return ports.ComposeTimestamp(d.Milliseconds(), 0) }
+	// The newest timestamp arrived a minute ago.
+	clock := sm.Clock{TS: at(now - time.Minute), At: ports.Instant(now - time.Minute)}
+	for name, c := range map[string]struct {
+		clock             sm.Clock
+		age, safePointAge time.Duration
+		withNotice, want  bool
+	}{
+		"young":                    {clock, gc.SafeAge - time.Second, now, false, false},
+		"old":                      {clock, gc.SafeAge, now, false, true},
+		"old, with notice":         {clock, gc.SafeAge, now, true, false},
+		"nearer to the present":    {clock, 59 * time.Second, 2 * time.Minute, false, false},
+		"nearer to the safe point": {clock, 61 * time.Second, 2 * time.Minute, false, true},
+		"of unknown age":           {sm.Clock{}, 0, now, false, true},
+	} {
+		env := &sm.Env{Clock: c.clock, SafePoint: sm.SafePoint{TS: at(now - c.safePointAge), MayBeOvertaken: !c.withNotice}}
+		require.Equal(t, c.want, gc.MayBePassed(env, ports.Instant(now), at(now-c.age)), name)
 	}
 }

@@ -33,6 +33,9 @@ type Env struct {
 	Clock Clock
 	// SafePoint is the cached GC safe point. Snapshots below it may be incomplete.
 	SafePoint SafePoint
+	// Wall is the runner's last reading of the wall clock, or 0 if it has none. Unlike [ports.Event].Now, it advances
+	// while the machine sleeps. It can also jump in either direction, so it only serves to expire SafePoint.
+	Wall ports.Instant
 	// Trouble is the reason why region queries to PD currently fail. It is zero while they succeed.
 	Trouble ports.Cause
 	// Windows has the admission windows of the overloaded stores. Overloaded says for each lane whether there is any.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -189,7 +190,8 @@ func (w *stubCluster) allRegions() []ports.Region {
 
 // open returns a client of a new stub cluster.
 func open(t testing.TB, regions int, opts ...app.ClientOption) (*app.Client, *stubCluster) {
-	w := &stubCluster{regions: regions}
+	// The timestamps begin long after the safe point, so that all reads are young.
+	w := &stubCluster{regions: regions, ts: ports.ComposeTimestamp(time.Hour.Milliseconds(), 0)}
 	c, err := app.New(app.Ports{Network: w, Oracle: w, Placement: w, Timers: w}, append(opts, app.WithSeed(1))...)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, c.Close(t.Context())) })

@@ -1,12 +1,14 @@
 package client_test
 
 import (
+	"context"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/embed"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/ports"
@@ -52,5 +54,130 @@ func TestSafePointOfAKeyspaceInEtcdAppliesOnlyToItsOwnGC(t *testing.T) {
 		require.Equal(w, "new", valueText(w.Context(), recent, "k"))
 		require.Equal(w, "old", valueText(w.Context(), inShared, "k"))
 		require.Equal(w, "old", valueText(w.Context(), inPlain, "k"))
+	})
+}
+
+// collectWithoutNotice runs a round of client-go's GC with the given life time. It does not wait after it has advanced
+// the txn safe point, and has no such safe point on PD 8.5.
+func collectWithoutNotice(t *testing.T, wall *sim.Wall, db *app.Client, cfg sim.Config, life time.Duration) {
+	point, err := db.TimestampBefore(t.Context(), life)
+	require.NoError(t, err)
+	kinds := []ports.AdminKind{ports.AdminAdvanceTxnSafePoint, ports.AdminAdvanceGCSafePoint}
+	collector := wall.Client("client-go")
+	defer collector.Close()
+	send := collector.Administer
+	if cfg.NoGCStates {
+		kinds, send = []ports.AdminKind{ports.AdminUpdateGCSafePoint}, collector.AdministerServiceGC
+	}
+	for _, kind := range kinds {
+		done := make(chan ports.Event, 1)
+		request := &ports.AdminRequest{Kind: kind, Keyspace: ports.NullKeyspace, TS: point}
+		send(request, ports.Never, ports.Tok{Gen: 1}, sinkFunc(func(ev ports.Event) { done <- ev }))
+		require.Equal(t, ports.EventPlaced, (<-done).Kind)
+	}
+	wall.Do((*sim.World).Compact)
+}
+
+// The last round has a life time below five minutes, but keeps more than half of the time since the round before.
+func TestOldSnapshotFailsRightAfterARoundWithoutNotice(t *testing.T) {
+	t.Parallel()
+	for _, cfg := range []sim.Config{{}, pdWithoutGCStates} {
+		runOnWall(t, cfg, func(t *testing.T, wall *sim.Wall, db *app.Client) {
+			ctx := t.Context()
+			for _, life := range []time.Duration{10 * time.Minute, 10 * time.Minute, time.Minute} {
+				if life == time.Minute {
+					collectWithoutNotice(t, wall, db, cfg, life)
+				}
+				require.NoError(t, put(ctx, db, "k", "old"))
+				snapshot, err := db.Snapshot(ctx)
+				require.NoError(t, err)
+				require.NoError(t, put(ctx, db, "k", "new"))
+				time.Sleep(life + 7*time.Second)
+				collectWithoutNotice(t, wall, db, cfg, life)
+				require.ErrorIs(t, errorOf(snapshot.Get(ctx, b("k"))), app.ErrTooOld, life)
+			}
+		})
+	}
+}
+
+// GC removes the deletion with which an old transaction conflicts, before its commit begins or while its prewrite is in
+// flight. With a short deadline, the cached safe point would be valid for as long as a one-phase commit can succeed.
+func TestOldCommitFailsRightAfterARoundWithoutNotice(t *testing.T) {
+	t.Parallel()
+	for _, cfg := range []sim.Config{{}, pdWithoutGCStates} {
+		for _, inFlight := range []bool{false, true} {
+			runOnWall(t, cfg, func(t *testing.T, wall *sim.Wall, other *app.Client) {
+				db, err := embed.Client(wall, "old", app.FastCommits())
+				require.NoError(t, err)
+				defer func() { require.NoError(t, db.Close(t.Context())) }()
+				require.NoError(t, put(t.Context(), db, "k", "old"))
+				tx, err := db.Begin(t.Context())
+				require.NoError(t, err)
+				require.NoError(t, errorOf(tx.Get(t.Context(), b("k"))))
+				require.NoError(t, tx.Put(b("k"), b("late")))
+				require.NoError(t, other.Update(t.Context(), func(_ context.Context, tx *app.Txn) error {
+					return tx.Delete(b("k"))
+				}))
+				time.Sleep(10*time.Minute + 7*time.Second)
+				wall.Do(func(w *sim.World) {
+					w.Intercept(ports.VerbPrewrite, func(x *sim.Exchange) { holdFor(w, x, 2*time.Second, x.Release) })
+				})
+				ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+				defer cancel()
+				result := make(chan error)
+				commit := func() { result <- errorOf(tx.Commit(ctx)) }
+				if inFlight {
+					go commit()
+					time.Sleep(time.Second)
+				}
+				collectWithoutNotice(t, wall, other, cfg, 10*time.Minute)
+				if !inFlight {
+					go commit()
+				}
+				require.ErrorIs(t, <-result, app.ErrTooOld)
+				require.ErrorIs(t, errorOf(other.Get(ctx, b("k"))), app.ErrNotFound)
+			})
+		}
+	}
+}
+
+func TestOnlyOldReadsAskPDAndNotBesideACollectorThatGivesNotice(t *testing.T) {
+	t.Parallel()
+	run(t, pdWithoutGCStates, func(w *simtest.World, _ *app.Client) {
+		var checks safePointChecks
+		db := w.Client("reader", app.WithVisitor(&checks))
+		s := overwrite(w, db, "v")
+		checksAfter := func(d time.Duration) int {
+			time.Sleep(d)
+			checks = 0
+			require.Equal(w, "v", valueText(w.Context(), s, "k"))
+			return int(checks)
+		}
+		require.Zero(w, checksAfter(4*time.Minute+50*time.Second))
+		require.Equal(w, 1, checksAfter(20*time.Second))
+		w.Do(func(c *sim.World) { c.SaveTiDBSafePoint(s.TS() - 1) })
+		require.Zero(w, checksAfter(time.Minute))
+	})
+}
+
+func TestOldReadWaitsOnlyBrieflyForAnUnresponsivePD(t *testing.T) {
+	t.Parallel()
+	run(t, sim.Config{}, func(w *simtest.World, db *app.Client) {
+		s := overwrite(w, db, "v")
+		time.Sleep(6 * time.Minute)
+		read := func(timeout time.Duration) time.Duration {
+			ctx, cancel := context.WithTimeout(w.Context(), timeout)
+			defer cancel()
+			began := time.Now()
+			require.Equal(w, "v", valueText(ctx, s, "k"))
+			return time.Since(began).Round(100 * time.Millisecond)
+		}
+		require.Zero(w, read(time.Minute))
+		w.Do(func(c *sim.World) { c.SilencePD(time.Minute) })
+		require.Equal(w, time.Second, read(time.Minute))
+		require.Equal(w, 200*time.Millisecond, read(400*time.Millisecond))
+		time.Sleep(20 * time.Second)
+		require.Zero(w, read(time.Minute), "a query has failed")
+		w.Do((*sim.World).ResumePD)
 	})
 }
