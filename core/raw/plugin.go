@@ -73,14 +73,14 @@ func (p *Plugin) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 }
 
 func (p *Plugin) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	call := &p.walk.call
-	if p.regionConfirmed && call.MayBeApplied() && call.State() != route.Finished {
-		env.Enter(hopCall)
-		p.failure, p.outcome = abortRetry(env, now, call, out), Unknown
-		env.Leave()
-		p.finish(out)
-		return
+	if p.regionConfirmed {
+		if f, aborted := p.walk.abortRetry(env, now, out); aborted {
+			p.failure, p.outcome = f, Unknown
+			p.finish(out)
+			return
+		}
 	}
+	call := &p.walk.call
 	switch call.State() {
 	case route.Idle, route.Waiting:
 	case route.Ready:

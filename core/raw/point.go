@@ -14,7 +14,7 @@ type Options struct {
 	// ForCAS makes writes linearizable with compare-and-swap on the same keys. They take the same latch (TiKV:
 	// RawPutRequest.for_cas), and are not retried once they may have been applied.
 	ForCAS bool
-	// Resend makes ForCAS puts and deletes retry like plain ones. They keep the latch, but are no longer linearizable.
+	// Resend makes ForCAS puts and deletes retry like those without it. They keep the latch, but are not linearizable.
 	Resend     bool
 	Attributes ports.Attributes
 }

@@ -50,6 +50,18 @@ func (w *rangeWalk) step(env *sm.Env, ev *ports.Event, out *sm.Effects) bool {
 	return true
 }
 
+// abortRetry cancels the call if it is about to retry an at-most-once request that may have been applied. It then
+// returns the failure and true.
+func (w *rangeWalk) abortRetry(env *sm.Env, now ports.Instant, out *sm.Effects) (sm.Failure, bool) {
+	if !w.atMostOnce || !w.call.MayBeApplied() || w.call.State() == route.Finished {
+		return sm.Failure{}, false
+	}
+	env.Enter(hopCall)
+	f := abortRetry(env, now, &w.call, out)
+	env.Leave()
+	return f, true
+}
+
 // clipToRegion sets clipped to the part of the remaining range in the call's region.
 func (w *rangeWalk) clipToRegion(env *sm.Env) {
 	region := w.call.Region().Range
