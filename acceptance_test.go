@@ -232,6 +232,7 @@ func TestOptionsForwardToApp(t *testing.T) {
 		{tikvx.KeysOnly(), app.KeysOnly()},
 		{tikvx.ColumnFamily("write"), app.ColumnFamily("write")},
 		{tikvx.Atomic(), app.Atomic()},
+		{tikvx.Unordered(), app.Unordered()},
 		{tikvx.TTL(time.Second), app.TTL(time.Second)},
 	} {
 		require.Equal(t, pair[1], pair[0])

@@ -11,7 +11,7 @@ import (
 )
 
 // Compare-and-swap implements a lease that its owner must renew.
-func ExampleAtomic() {
+func ExampleRaw_lease() {
 	ctx := context.Background()
 	db, _, err := embed.Open(sim.Config{RawKeys: true, API: sim.APIV1TTL})
 	if err != nil {
@@ -20,7 +20,7 @@ func ExampleAtomic() {
 	}
 	defer db.Close(ctx)
 
-	locks := db.Raw(tikvx.Atomic())
+	locks := db.Raw()
 	for _, owner := range []string{"one", "two"} {
 		swap, err := locks.PutIfAbsent(ctx, []byte("leader"), []byte(owner), tikvx.TTL(10*time.Second))
 		if err != nil {

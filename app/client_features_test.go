@@ -41,7 +41,7 @@ type rawWrite struct {
 }
 
 func rawWrites(db *Client) []rawWrite {
-	plain, atomic := db.Raw(), db.Raw(Atomic())
+	plain, atomic := db.Raw(Unordered()), db.Raw()
 	one, withTTL := []KV{{Key: b("a")}}, []KV{{Key: b("a"), TTL: 1}}
 	const swaps = ports.FeatureRawAtomic
 	return []rawWrite{
@@ -50,10 +50,10 @@ func rawWrites(db *Client) []rawWrite {
 		{"batch", 0, func(ctx context.Context) error { return plain.BatchPut(ctx, one) }},
 		{"TTL", ports.FeatureRawLife, func(ctx context.Context) error { return plain.Put(ctx, b("a"), nil, TTL(1)) }},
 		{"TTLs", ports.FeatureRawLives, func(ctx context.Context) error { return plain.BatchPut(ctx, withTTL) }},
-		{"atomic put", ports.FeatureRawAtomic, func(ctx context.Context) error { return atomic.Put(ctx, b("a"), nil) }},
-		{"atomic delete", ports.FeatureRawAtomic, func(ctx context.Context) error { return atomic.Delete(ctx, b("a")) }},
-		{"atomic batch", ports.FeatureRawAtomic, func(ctx context.Context) error { return atomic.BatchPut(ctx, one) }},
-		{"atomic deletions", ports.FeatureRawAtomic, func(ctx context.Context) error {
+		{"atomic put", 0, func(ctx context.Context) error { return atomic.Put(ctx, b("a"), nil) }},
+		{"atomic delete", 0, func(ctx context.Context) error { return atomic.Delete(ctx, b("a")) }},
+		{"atomic batch", 0, func(ctx context.Context) error { return atomic.BatchPut(ctx, one) }},
+		{"atomic deletions", 0, func(ctx context.Context) error {
 			return atomic.BatchDelete(ctx, keys("a"))
 		}},
 		{"TTL of a swap", swaps | ports.FeatureRawLife, func(ctx context.Context) error {
@@ -79,7 +79,9 @@ func TestOldStoresGetNoUnsupportedRawWrites(t *testing.T) {
 		for _, w := range rawWrites(db) {
 			db.knownFeatures.Store(0)
 			old.lacks = ^w.needs
+			asked := old.queries
 			require.NoError(t, w.call(t.Context()), "%s: nothing else is rejected", w.name)
+			require.Equal(t, w.needs != 0, old.queries > asked, "%s: PD is asked only for a needed feature", w.name)
 			for f := ports.Features(1); f != 0; f <<= 1 {
 				if w.needs&f != 0 {
 					old.checkRejected(t, db, w, f)

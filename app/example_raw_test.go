@@ -43,7 +43,7 @@ func ExampleRaw_CompareAndSwap() {
 	ctx := context.Background()
 	db, _ := openWithSessions(ctx)
 	defer db.Close(ctx)
-	raw := db.Raw(tikvx.Atomic())
+	raw := db.Raw()
 
 	key := []byte("session/07")
 	swap, err := raw.CompareAndSwap(ctx, key, []byte("ada"), []byte("ada, renewed"), tikvx.TTL(time.Hour))
@@ -57,7 +57,7 @@ func ExampleRaw_CompareAndSwap() {
 	pairs, err := raw.BatchGet(ctx, [][]byte{key, []byte("session/99")})
 	fmt.Println(len(pairs), "found,", err)
 	sessions := tikvx.PrefixRange([]byte("session/"))
-	if err := db.Raw().DeleteRange(ctx, []byte("session/08"), sessions.End); err != nil {
+	if err := raw.DeleteRange(ctx, []byte("session/08"), sessions.End); err != nil {
 		fmt.Println(err)
 		return
 	}

@@ -32,7 +32,6 @@ func TestRawScanAndDeleteRangeKeepTheirBounds(t *testing.T) {
 		sent := c.count()
 		require.NoError(t, raw.DeleteRange(t.Context(), b("d"), b("d")))
 		require.ErrorIs(t, raw.DeleteRange(t.Context(), b("e"), b("d")), ErrMisuse)
-		require.ErrorIs(t, raw.With(Atomic()).DeleteRange(t.Context(), b("d"), b("e")), ErrMisuse)
 		require.Equal(t, sent, c.count())
 		require.NoError(t, raw.DeleteRange(t.Context(), b("d9"), nil))
 		require.Equal(t, "d0 d1", formatScan(raw.Scan(t.Context(), KeysOnly())))

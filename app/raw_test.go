@@ -50,7 +50,7 @@ func TestRawTTLIsRoundedUpToSeconds(t *testing.T) {
 		sent := c.count()
 		require.ErrorIs(t, raw.Put(t.Context(), b("a"), b("1"), TTL(-1)), ErrMisuse)
 		require.ErrorIs(t, raw.BatchPut(t.Context(), []KV{{Key: b("a"), TTL: -1}}), ErrMisuse)
-		_, err = raw.With(Atomic()).PutIfAbsent(t.Context(), b("a"), b("1"), TTL(-1))
+		_, err = raw.PutIfAbsent(t.Context(), b("a"), b("1"), TTL(-1))
 		require.ErrorIs(t, err, ErrMisuse)
 		require.Equal(t, sent, c.count())
 	})
@@ -58,7 +58,7 @@ func TestRawTTLIsRoundedUpToSeconds(t *testing.T) {
 
 func TestRawSwapsDistinguishEmptyFromMissing(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
-		raw := db.Raw(Atomic())
+		raw := db.Raw()
 		swap, err := raw.CompareAndSwap(t.Context(), b("a"), nil, b("1"))
 		require.NoError(t, err)
 		require.Equal(t, Swap{}, swap, "an absent key is not an empty value")
@@ -81,7 +81,7 @@ func TestRawSwapsDistinguishEmptyFromMissing(t *testing.T) {
 		require.Equal(t, error(ErrNotFound), err)
 
 		sent := c.count()
-		_, err = db.Raw().CompareAndSwap(t.Context(), b("a"), nil, b("1"))
+		_, err = db.Raw(Unordered()).CompareAndSwap(t.Context(), b("a"), nil, b("1"))
 		require.ErrorIs(t, err, ErrMisuse)
 		_, err = raw.CompareAndSwap(t.Context(), nil, nil, b("1"))
 		require.ErrorIs(t, err, ErrMisuse)
@@ -89,10 +89,10 @@ func TestRawSwapsDistinguishEmptyFromMissing(t *testing.T) {
 	})
 }
 
-// An Atomic view does not retry a write whose response was lost. A plain view retries it until the deadline.
-func TestOnlyPlainViewsRetryLostWrites(t *testing.T) {
+// An atomic view does not retry a write whose response was lost. An Unordered view retries it until the deadline.
+func TestOnlyUnorderedViewsRetryLostWrites(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
-		raw := db.Raw(Atomic())
+		raw := db.Raw(Unordered()).With(Atomic())
 		c.on(ports.VerbRawCompareAndSwap, replyLost)
 		_, err := raw.PutIfAbsent(t.Context(), b("a"), b("1"))
 		require.ErrorIs(t, err, ErrUnavailable)
@@ -107,7 +107,7 @@ func TestOnlyPlainViewsRetryLostWrites(t *testing.T) {
 		require.Equal(t, Unknown, OutcomeOf(err))
 		require.Equal(t, 1, c.count(ports.VerbRawPut))
 
-		err = db.Raw().Put(t.Context(), b("a"), b("1"))
+		err = db.Raw(Unordered()).Put(t.Context(), b("a"), b("1"))
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		require.Equal(t, Unknown, OutcomeOf(err))
 		require.Greater(t, c.count(ports.VerbRawPut), 2)
@@ -127,7 +127,7 @@ func TestOnlyPlainViewsRetryLostWrites(t *testing.T) {
 func TestDerivedRawViewChangesNoOther(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		raw := db.Raw()
-		write := raw.With(ColumnFamily("write"), HighPriority())
+		write := raw.With(Access{}.LikeClientGo(), ColumnFamily("write"), HighPriority())
 		require.NoError(t, write.Put(t.Context(), b("a"), b("w")))
 		_, err := raw.Get(t.Context(), b("a"))
 		require.Equal(t, error(ErrNotFound), err)
@@ -142,7 +142,7 @@ func TestDerivedRawViewChangesNoOther(t *testing.T) {
 func TestLargeRawValuesAreNotSent(t *testing.T) {
 	for limit, opts := range map[int][]ClientOption{64 << 20: nil, 10: {WithLimits(Limits{Value: 10})}} {
 		withCluster(t, func(t *testing.T, c *cluster, db *Client) {
-			raw, large := db.Raw(Atomic()), make([]byte, limit+1)
+			raw, large := db.Raw(), make([]byte, limit+1)
 			_, swapped := raw.CompareAndSwap(t.Context(), b("k"), nil, large)
 			_, compared := raw.CompareAndSwap(t.Context(), b("k"), large, nil)
 			for _, err := range []error{
@@ -162,7 +162,7 @@ func TestLargeRawValuesAreNotSent(t *testing.T) {
 func TestUnimplementedCommandIsUnsupported(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		c.on(ports.VerbRawCompareAndSwap, unimplemented)
-		_, err := db.Raw(Atomic()).CompareAndSwap(t.Context(), b("a"), nil, b("1"))
+		_, err := db.Raw().CompareAndSwap(t.Context(), b("a"), nil, b("1"))
 		require.ErrorIs(t, err, ErrUnsupported)
 		require.ErrorIs(t, err, ErrRejected, "as before")
 		require.ErrorContains(t, err, "too old")

@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
+	"github.com/tikvx/tikvx/ports"
 
 	tikverr "github.com/tikv/client-go/v2/error"
 	"github.com/tikv/client-go/v2/rawkv"
@@ -26,6 +27,24 @@ func TestRawWritesSurviveTheCrashOfAStoreInBothModes(t *testing.T) {
 				w.Do(func(world *sim.World) { require.EqualValues(w, 1, world.Counts()[sim.FaultCrash], verb) })
 			})
 		}
+	}
+}
+
+// The module does not add tikvx's second to a TTL, takes the latch only in atomic mode, and writes to any family.
+func TestRawRequestsAreThoseOfClientGo(t *testing.T) {
+	key := []byte("key")
+	for _, atomic := range []bool{false, true} {
+		runRaw(t, sim.Config{}, func(w *simtest.World, c *rawkv.Client) {
+			var sent []ports.RawPutRequest
+			w.Intercept(ports.VerbRawPut, func(x *sim.Exchange) {
+				r := x.Request.(*ports.RawPutRequest)
+				sent = append(sent, ports.RawPutRequest{TTL: r.TTL, CF: r.CF, ForCAS: r.ForCAS})
+			})
+			w.NoErr(c.SetAtomicForCAS(atomic).PutWithTTL(w.Context(), key, key, 10))
+			require.EqualValues(w, 10, *must(c.GetKeyTTL(w.Context(), key)))
+			w.NoErr(c.Put(w.Context(), key, key, rawkv.SetColumnFamily("write")))
+			require.Equal(w, []ports.RawPutRequest{{TTL: 10, ForCAS: atomic}, {CF: "write", ForCAS: atomic}}, sent)
+		})
 	}
 }
 

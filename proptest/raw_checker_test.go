@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/app"
@@ -49,6 +50,14 @@ func checkRawResults(s *script, p *player) []string {
 // checkCall checks a call. It returns a description of the violation, or "" if the result is correct.
 func (ck *rawChecker) checkCall(r *result) string {
 	s := &r.step
+	if s.has("lock-family") && !s.isRawRead() {
+		if errors.Is(r.err, app.ErrMisuse) && app.OutcomeOf(r.err) == app.NotApplied {
+			return ""
+		}
+		if len(ck.writes(r)) > 0 && app.OutcomeOf(r.err) != app.NotApplied {
+			return fmt.Sprintf("a write to the column family lock returned %v", r.err)
+		}
+	}
 	if ck.tikv85 && s.verb == "swap-out" {
 		if app.OutcomeOf(r.err) != app.NotApplied {
 			return fmt.Sprintf("TiKV 8.5 cannot compare and delete, and the call returned %v", r.err)
@@ -166,17 +175,26 @@ func (ck *rawChecker) checkTTL(r *result) string {
 		return ck.checkError(r)
 	}
 	k, began, ended := ck.key(&r.step), secondOf(r.began), secondOf(r.ended)
+	least, most := storedSeconds(r.ttl), storedSeconds(r.ttl)
+	if r.ttl == time.Second { // also the result during a key's last second
+		least = 1
+	}
 	k.advance(ended)
 	if !k.filter(func(p *possibleState) bool {
 		if absent || !p.found || r.ttl == 0 {
 			return absent != p.found && (absent || p.max == never)
 		}
-		p.min, p.max = max(p.min, began+seconds(r.ttl)), min(p.max, ended+seconds(r.ttl))
+		p.min, p.max = max(p.min, began+least), min(p.max, ended+most)
 		return p.min <= p.max
 	}) {
 		return fmt.Sprintf("%s (%v) for %s", r.ttl, r.err, k)
 	}
 	return ""
+}
+
+// isRawRead reports whether the call only reads.
+func (s *step) isRawRead() bool {
+	return s.verb == "get" || s.verb == "batch-get" || s.verb == "scan" || s.verb == "ttl"
 }
 
 // isSwap reports whether the call is a compare-and-swap.
@@ -187,7 +205,7 @@ func (s *step) isSwap() bool {
 // writes returns the call's writes, by key.
 func (ck *rawChecker) writes(r *result) map[string]rawWrite {
 	s := &r.step
-	w := rawWrite{began: secondOf(r.began), ttl: seconds(s.ttl), repeated: s.who == "plain" && ck.faults}
+	w := rawWrite{began: secondOf(r.began), ttl: storedSeconds(s.ttl), repeated: s.who == "plain" && ck.faults}
 	writes := map[string]rawWrite{}
 	switch s.verb {
 	case "put", "put-if-absent":

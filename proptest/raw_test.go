@@ -8,7 +8,7 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// rawCalls lists the calls on raw keys, through plain views and views with [app.Atomic].
+// rawCalls lists the calls on raw keys, through "plain" views, which are [app.Unordered], and default views.
 var rawCalls = []call{
 	{"plain", "put", "fckvtp"}, {"plain", "put", "fckvtp"}, {"plain", "delete", "fckp"}, {"plain", "batch-put", "fcbvtp"},
 	{"plain", "batch-delete", "fcbp"}, {"plain", "delete-range", "fcrp"}, {"plain", "get", "fckp"},
@@ -45,8 +45,8 @@ func (s *script) fillExpectedValues() {
 // callRaw makes a call on raw keys.
 func (p *player) callRaw(ctx context.Context, s *step, r *result) {
 	var opts []app.RawOption
-	if s.who == "atomic" {
-		opts = append(opts, app.Atomic())
+	if s.who == "plain" {
+		opts = append(opts, app.Unordered())
 	}
 	if s.has("lock-family") {
 		opts = append(opts, app.ColumnFamily("lock"))
@@ -91,4 +91,12 @@ func (s *step) batch() []app.KV {
 // seconds rounds a TTL up to seconds, TiKV's unit.
 func seconds(ttl time.Duration) second {
 	return second((ttl + time.Second - 1) / time.Second)
+}
+
+// storedSeconds returns the TTL that a store counts for a write with the option [app.TTL].
+func storedSeconds(ttl time.Duration) second {
+	if ttl == 0 {
+		return 0
+	}
+	return seconds(ttl) + 1
 }

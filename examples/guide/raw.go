@@ -14,7 +14,7 @@ func saveSession(ctx context.Context, db *tikvx.Client, token string, user []byt
 
 // claim reports whether the worker is the first to claim a job. It can be repeated after an unknown outcome.
 func claim(ctx context.Context, db *tikvx.Client, job, worker string) (bool, error) {
-	swap, err := db.Raw(tikvx.Atomic()).PutIfAbsent(ctx, []byte("claim/"+job), []byte(worker))
+	swap, err := db.Raw().PutIfAbsent(ctx, []byte("claim/"+job), []byte(worker))
 	if err != nil {
 		return false, err
 	}

@@ -37,6 +37,6 @@ func names(ctx context.Context, db *tikvx.Client, prefix []byte) (keys []string,
 
 // claim creates a raw key, and reports whether it was free.
 func claim(ctx context.Context, db *tikvx.Client, key, owner []byte) (bool, error) {
-	swap, err := db.Raw(tikvx.Atomic()).PutIfAbsent(ctx, key, owner) // not CompareAndSwap with nil
+	swap, err := db.Raw().PutIfAbsent(ctx, key, owner) // not CompareAndSwap with nil
 	return swap.Swapped, err
 }

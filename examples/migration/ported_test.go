@@ -41,7 +41,7 @@ func TestExamplesRenameAndListKeys(t *testing.T) {
 
 func TestExamplesClaimAKeyThatSwappingNilDoesNotCreate(t *testing.T) {
 	simulate(t, sim.Config{RawKeys: true}, func(w *simtest.World, db *tikvx.Client) {
-		swap, err := db.Raw(tikvx.Atomic()).CompareAndSwap(w.Context(), key, nil, []byte("ada"))
+		swap, err := db.Raw().CompareAndSwap(w.Context(), key, nil, []byte("ada"))
 		w.NoErr(err)
 		require.False(w, swap.Swapped)
 		for _, free := range []bool{true, false} {
@@ -132,7 +132,6 @@ func TestPagesAreRightAboutRawResultsAndArguments(t *testing.T) {
 			require.False(w, it.Next())
 			require.ErrorIs(w, it.Err(), tikvx.ErrMisuse)
 		}
-		require.ErrorIs(w, db.Raw(tikvx.Atomic()).DeleteRange(ctx, nil, nil), tikvx.ErrMisuse)
 	})
 }
 

@@ -81,7 +81,7 @@ func run(ctx context.Context, raw *tikvx.Raw, out io.Writer) (err error) {
 		return err
 	}
 	fmt.Fprintf(out, "%s is gone: %t\n", bob, errors.Is(err, tikvx.ErrNotFound))
-	return elect(ctx, raw.With(tikvx.Atomic()), out)
+	return elect(ctx, raw, out)
 }
 
 // elect lets two candidates try to become leader. The second candidate tries again after the first has resigned. A

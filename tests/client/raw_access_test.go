@@ -1,11 +1,9 @@
 package client_test
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -186,7 +184,7 @@ func TestRawKeyExpiresAfterItsTTL(t *testing.T) {
 	require.NoError(t, err)
 	require.LessOrEqual(t, left, time.Second)
 	require.Positive(t, left)
-	c.w.Run(c.w.Now().Add(1500*time.Millisecond), nil)
+	c.w.Run(c.w.Now().Add(2*time.Second), nil)
 	_, err = ttl()
 	require.Equal(t, error(app.ErrNotFound), err)
 	require.Empty(t, c.rawScan(raw))
@@ -194,10 +192,15 @@ func TestRawKeyExpiresAfterItsTTL(t *testing.T) {
 	require.Equal(t, error(app.ErrNotFound), err)
 }
 
+// inFamily returns the options with which the module clientgo uses a column family. They allow writes to any family.
+func inFamily(name string) []app.RawOption {
+	return []app.RawOption{app.Access{}.LikeClientGo(), app.ColumnFamily(name)}
+}
+
 func TestRawColumnFamiliesAreIsolated(t *testing.T) {
 	t.Parallel()
 	c := newRawCluster(t, "k5")
-	write, other := c.db.Raw(app.ColumnFamily("write")), c.db.Raw()
+	write, other := c.db.Raw(inFamily("write")...), c.db.Raw()
 	c.must(func(ctx context.Context) error {
 		return errors.Join(
 			write.Put(ctx, []byte("k1"), []byte("w")), write.BatchPut(ctx, []app.KV{{Key: []byte("k7"), Value: []byte("w")}}),
@@ -299,17 +302,48 @@ func TestTTLIsNotRequestedFromStoresWithoutTTL(t *testing.T) {
 	}
 }
 
-func TestRawTTLCountsWholeSeconds(t *testing.T) {
+// Stores count whole seconds. Each kind of write sets a TTL of one second, at ten moments of a second.
+func TestRawKeyLivesForItsTTL(t *testing.T) {
+	t.Parallel()
+	key := b("nonce")
+	for name, write := range map[string]func(context.Context, *tikvx.Raw) error{
+		"put": func(ctx context.Context, r *tikvx.Raw) error { return r.Put(ctx, key, key, tikvx.TTL(time.Second)) },
+		"unordered batch": func(ctx context.Context, r *tikvx.Raw) error {
+			return r.With(tikvx.Unordered()).BatchPut(ctx, []tikvx.KV{{Key: key, Value: key, TTL: time.Second}})
+		},
+		"swap": func(ctx context.Context, r *tikvx.Raw) error {
+			return errorOf(r.PutIfAbsent(ctx, key, key, tikvx.TTL(time.Second)))
+		},
+	} {
+		run(t, sim.Config{RawKeys: true}, func(w *simtest.World, db *tikvx.Client) {
+			ctx, raw := w.Context(), db.Raw()
+			for range 10 {
+				time.Sleep(100 * time.Millisecond) // each round takes a little more than two seconds
+				began := time.Now()
+				w.NoErr(write(ctx, raw))
+				written := time.Now()
+				time.Sleep(time.Until(began.Add(980 * time.Millisecond)))
+				require.NoError(w, errorOf(raw.Get(ctx, key)), name)
+				time.Sleep(time.Until(written.Add(2 * time.Second)))
+				require.ErrorIs(w, errorOf(raw.Get(ctx, key)), tikvx.ErrNotFound, name)
+			}
+		})
+	}
+}
+
+// A program that rewrites a key with its remaining TTL neither prolongs nor shortens the key's life.
+func TestRewritingAKeyWithItsTTLKeepsItsExpiry(t *testing.T) {
 	t.Parallel()
 	run(t, sim.Config{RawKeys: true}, func(w *simtest.World, db *tikvx.Client) {
-		time.Sleep(800 * time.Millisecond)
-		w.NoErr(db.Raw().Put(w.Context(), b("lease"), b("v"), tikvx.TTL(2*time.Second)))
-		time.Sleep(time.Second)
-		_, err := db.Raw().Get(w.Context(), b("lease"))
-		w.NoErr(err)
-		time.Sleep(400 * time.Millisecond)
-		_, err = db.Raw().Get(w.Context(), b("lease"))
-		require.ErrorIs(w, err, tikvx.ErrNotFound)
+		ctx, raw := w.Context(), db.Raw()
+		left := time.Minute
+		for range 5 {
+			w.NoErr(raw.Put(ctx, b("k"), b("v"), tikvx.TTL(left)))
+			var err error
+			left, err = raw.TTL(ctx, b("k"))
+			w.NoErr(err)
+		}
+		require.Equal(w, time.Minute, left)
 	})
 }
 
@@ -324,26 +358,23 @@ func rawWrites() map[string]func(context.Context, *tikvx.Raw) error {
 		"batch delete": func(ctx context.Context, r *tikvx.Raw) error { return r.BatchDelete(ctx, [][]byte{b("k")}) },
 		"delete range": func(ctx context.Context, r *tikvx.Raw) error { return r.DeleteRange(ctx, b("a"), b("z")) },
 		"swap": func(ctx context.Context, r *tikvx.Raw) error {
-			_, err := r.With(tikvx.Atomic()).PutIfAbsent(ctx, b("k"), b("v"))
+			_, err := r.PutIfAbsent(ctx, b("k"), b("v"))
 			return err
 		},
 	}
 }
 
-func TestFirstRawWriteToATxnColumnFamilyIsLogged(t *testing.T) {
+func TestRawWritesToTxnColumnFamiliesAreRejected(t *testing.T) {
 	t.Parallel()
-	run(t, sim.Config{RawKeys: true}, func(w *simtest.World, _ *tikvx.Client) {
+	run(t, sim.Config{RawKeys: true, StrictColumnFamilies: true}, func(w *simtest.World, db *tikvx.Client) {
 		for name, write := range rawWrites() {
-			for family, warnings := range map[string]int{"default": 0, "write": 1, "lock": 1} {
-				var log bytes.Buffer
-				db := w.Client(name+family, tikvx.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
-				_, err := db.Raw(tikvx.ColumnFamily(family)).Get(w.Context(), b("absent"))
-				require.ErrorIs(w, err, tikvx.ErrNotFound)
-				require.Empty(w, log.String())
-				for range 2 {
-					require.NoError(w, write(w.Context(), db.Raw(tikvx.ColumnFamily(family))))
-				}
-				require.Equal(w, warnings, strings.Count(log.String(), "can end the process of a TiKV"), name, family)
+			require.NoError(w, write(w.Context(), db.Raw(tikvx.ColumnFamily("default"))), name)
+			for _, family := range []string{"write", "lock"} {
+				raw := db.Raw(tikvx.ColumnFamily(family))
+				require.ErrorIs(w, errorOf(raw.Get(w.Context(), b("k"))), tikvx.ErrNotFound)
+				err := write(w.Context(), raw)
+				require.ErrorIs(w, err, tikvx.ErrMisuse, name)
+				require.ErrorContains(w, err, "can crash a store", name)
 			}
 		}
 	})
@@ -355,7 +386,7 @@ func TestStrictSimulatorReportsRawWritesToTxnFamilies(t *testing.T) {
 	for name, write := range rawWrites() {
 		for family, reported := range map[string]bool{"default": false, "write": true, "lock": true} {
 			result := simtest.Try(t, cfg, 0, func(w *simtest.World, db *tikvx.Client) {
-				w.NoErr(write(w.Context(), db.Raw(tikvx.ColumnFamily(family))))
+				w.NoErr(write(w.Context(), db.Raw(inFamily(family)...)))
 			})
 			require.Equal(t, reported, result.Failed(), name, family)
 			if reported {

@@ -25,11 +25,11 @@ func TestAtomicSwapsLoseNoUpdate(t *testing.T) {
 	t.Parallel()
 	simtest.Run(t, faultyRaw, func(w *simtest.World, db *tikvx.Client) {
 		key := regionKeys[0]
-		w.NoErr(db.Raw(tikvx.Atomic()).Put(w.Context(), key, []byte("0")))
+		w.NoErr(db.Raw().Put(w.Context(), key, []byte("0")))
 		applied, unknown := 0, 0
 		for i := range 3 {
 			name := fmt.Sprint("client-", i)
-			raw := w.Client(name).Raw(tikvx.Atomic())
+			raw := w.Client(name).Raw()
 			w.Go(name, func(ctx context.Context) error {
 				for range 10 {
 					withCallTimeout(ctx, func(ctx context.Context) {
@@ -61,16 +61,16 @@ func TestAtomicSwapsLoseNoUpdate(t *testing.T) {
 	})
 }
 
-// A plain raw write whose reply is lost is retried, and can overwrite another client's later write. With Atomic it is
+// An Unordered write whose reply is lost is retried, and can overwrite another client's later write. By default it is
 // not retried, and its outcome is unknown.
-func TestOnlyPlainRawWritesAreRetried(t *testing.T) {
+func TestOnlyUnorderedRawWritesAreRetried(t *testing.T) {
 	t.Parallel()
 	for _, atomic := range []bool{false, true} {
 		simtest.Run(t, sim.Config{RawKeys: true}, func(w *simtest.World, db *tikvx.Client) {
-			var options []tikvx.RawOption
+			options := []tikvx.RawOption{tikvx.Unordered()}
 			want, outcome := "early", tikvx.Applied
 			if atomic {
-				options, want, outcome = []tikvx.RawOption{tikvx.Atomic()}, "late", tikvx.Unknown
+				options, want, outcome = nil, "late", tikvx.Unknown
 			}
 			w.Script("lose-reply verb=RawPut client=ada")
 			ada := w.Client("ada").Raw(options...)
@@ -93,11 +93,11 @@ func TestOnlyPlainRawWritesAreRetried(t *testing.T) {
 // The first write times out, and reaches the store after the second one has succeeded.
 func TestUnknownRawWriteUndoesTheNextUnlessBothAreSwaps(t *testing.T) {
 	t.Parallel()
-	for mode, want := range map[string]string{"plain": "1", "atomic": "1", "swap": "2"} {
+	for mode, want := range map[string]string{"unordered": "1", "atomic": "1", "swap": "2"} {
 		run(t, sim.Config{RawKeys: true}, func(w *simtest.World, db *tikvx.Client) {
-			raw := db.Raw(tikvx.Atomic())
-			if mode == "plain" {
-				raw = db.Raw()
+			raw := db.Raw()
+			if mode == "unordered" {
+				raw = db.Raw(tikvx.Unordered())
 			}
 			write := func(ctx context.Context, value string) error {
 				if mode == "swap" {
@@ -186,9 +186,9 @@ func TestAtomicWriteWithLostReplyIsNotRetried(t *testing.T) {
 			writer, swapper := newTaskClient(t, w, "writer"), newTaskClient(t, w, "swapper")
 			var writeErr, read error
 			var left []byte
-			writer.at(0, func(ctx context.Context) { writeErr = write(ctx, writer.db.Raw(app.Atomic())) })
+			writer.at(0, func(ctx context.Context) { writeErr = write(ctx, writer.db.Raw()) })
 			swapper.at(time.Second, func(ctx context.Context) {
-				raw := swapper.db.Raw(app.Atomic())
+				raw := swapper.db.Raw()
 				found, err := raw.Get(ctx, key)
 				if len(found) == 0 {
 					require.ErrorIs(t, err, app.ErrNotFound)
@@ -250,7 +250,7 @@ func TestRegionNotFoundFromADestroyedPeerIsUnknown(t *testing.T) {
 		var writeErr error
 		var value []byte
 		u.at(0, func(ctx context.Context) {
-			raw := u.db.Raw(app.Atomic())
+			raw := u.db.Raw()
 			_, writeErr = raw.PutIfAbsent(ctx, key, []byte("v"))
 			value, err = raw.Get(ctx, key)
 		})
@@ -283,7 +283,7 @@ func TestRawWriteOutcomesAreCorrectUnderFaults(t *testing.T) {
 				faults.call = i
 				w.Split(fmt.Append(nil, string(keys[i%len(keys)]), i)) // makes the client regroup its batches
 				ctx, cancel := randomDeadline(w, random)
-				outcomes[i] = writeRaw(ctx, db, random.IntN(11), keys, fmt.Append(nil, i))
+				outcomes[i] = writeRaw(ctx, db, random.IntN(12), keys, fmt.Append(nil, i))
 				cancel()
 				for _, o := range outcomes[i] {
 					counts[o]++
@@ -309,9 +309,9 @@ func TestRawWriteOutcomesAreCorrectUnderFaults(t *testing.T) {
 	require.Len(t, counts, 3, "each outcome is met")
 }
 
-// writeRaw makes one of eleven kinds of raw writes, and returns the outcome of each key.
+// writeRaw makes one of twelve kinds of raw writes, and returns the outcome of each key.
 func writeRaw(ctx context.Context, db *app.Client, kind int, keys [][]byte, value []byte) map[string]app.Outcome {
-	view, first := db.Raw(), keys[0]
+	view, first := db.Raw(app.Unordered()), keys[0]
 	if kind%2 == 1 {
 		view = view.With(app.Atomic())
 	}

@@ -27,12 +27,12 @@ func TestRawCallsFindTheStoreThatReplacesARemovedOne(t *testing.T) {
 		"put":       {func(ctx context.Context, r *app.Raw) error { return r.Put(ctx, key, b("2")) }, "a=2"},
 		"range":     {func(ctx context.Context, r *app.Raw) error { return r.DeleteRange(ctx, key, nil) }, ""},
 		"swap": {func(ctx context.Context, r *app.Raw) error {
-			return errorOf(r.With(app.Atomic()).CompareAndSwap(ctx, key, b("1"), b("2")))
+			return errorOf(r.CompareAndSwap(ctx, key, b("1"), b("2")))
 		}, "a=2"},
 	} {
 		for _, heir := range []ports.StoreID{2, 4} {
 			c := newClusterWith(t, sim.Config{RawKeys: true, Stores: 4})
-			raw, region := c.db.Raw(app.ColumnFamily("write")), c.w.Regions()[0].ID
+			raw, region := c.db.Raw(inFamily("write")...), c.w.Regions()[0].ID
 			settle := func() { c.w.Run(c.w.Now().Add(time.Second), nil) }
 			for _, leader := range []ports.StoreID{2, 1} {
 				require.True(t, c.w.Transfer(region, leader))

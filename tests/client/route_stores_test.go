@@ -195,8 +195,8 @@ func TestCallsSurviveARequestWithoutReply(t *testing.T) {
 		"raw scan": {true, func(ctx context.Context, db *app.Client, _ pointReader) error {
 			return loopError(db.Raw().Scan(ctx))
 		}},
-		"raw put": {true, func(ctx context.Context, db *app.Client, _ pointReader) error {
-			return db.Raw().Put(ctx, []byte("k"), []byte("v"))
+		"unordered raw put": {true, func(ctx context.Context, db *app.Client, _ pointReader) error {
+			return db.Raw(app.Unordered()).Put(ctx, []byte("k"), []byte("v"))
 		}},
 		"commit": {false, commitOne},
 	} {

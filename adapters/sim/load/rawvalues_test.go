@@ -47,7 +47,8 @@ func TestRawValuesAccept(t *testing.T) {
 	v.checkRead(withTTL, "short", now)
 	v.checkOwnRead(withTTL, "short", now)
 	v.checkTTL(withTTL, 3*time.Second)
-	v.checkOwnRead(withTTL, "", advance(v, 2*time.Second+2)) // stores count whole seconds
+	v.checkOwnRead(withTTL, "", advance(v, 3*time.Second+2))
+	v.checkRead(withTTL, "short", advance(v, 4*time.Second)) // stores count whole seconds
 	v.checkRead(withTTL, "", advance(v, 4*time.Second))
 	require.Empty(t, v.violations())
 }
@@ -62,8 +63,8 @@ func TestRawValuesReject(t *testing.T) {
 			v.end("later", app.Applied, v.world.Now())
 			v.checkRead(plain, "applied", advance(v, maxDelay+2*time.Second))
 		},
-		"whose life of 3s is over": func(v *rawValues) { v.checkRead(withTTL, "short", advance(v, 4*time.Second)) },
-		"has lost \"short\"":       func(v *rawValues) { v.checkOwnRead(withTTL, "", advance(v, time.Second)) },
+		"whose life of 3s is over": func(v *rawValues) { v.checkRead(withTTL, "short", advance(v, 5*time.Second)) },
+		"has lost \"short\"":       func(v *rawValues) { v.checkOwnRead(withTTL, "", advance(v, 3*time.Second)) },
 		"\"other\" instead of":     func(v *rawValues) { v.checkOwnRead(withTTL, "other", v.world.Now()) },
 		"4s left to live":          func(v *rawValues) { v.checkTTL(withTTL, 4*time.Second) },
 		"0s left to live":          func(v *rawValues) { v.checkTTL(withTTL, 0) },
@@ -99,10 +100,10 @@ func TestDuplicatedRawWriteMayRestoreValue(t *testing.T) {
 	v.world.Crash(1)
 	v.checkOwnRead(withTTL, "", v.world.Now())
 	v.checkRead(plain, "thin air", v.world.Now())
-	v.checkRead(withTTL, "short", advance(v, 4*time.Second))
+	v.checkRead(withTTL, "short", advance(v, 5*time.Second))
 	require.True(t, v.repeated())
 	require.Len(t, v.violations(), 1)
-	v.checkRead(withTTL, "short", advance(v, 3*time.Second+maxDelay+time.Second))
+	v.checkRead(withTTL, "short", advance(v, 3*time.Second+ttlSlack+maxDelay+time.Second))
 	require.Len(t, v.violations(), 2)
 	require.True(t, new(rawValues).repeated())
 }

@@ -79,13 +79,18 @@ func (f *appFaults) maybeCutOffAtRequest(c *call, req ports.Request) network.Del
 	return cut.delivery
 }
 
-// isResent reports whether a request is a plain raw write. The client sends such a write again by itself, so its caller
-// could not know that an earlier copy is still on its way.
+// isResent reports whether a request may be a write of an Unordered raw view. The client sends such a write again by
+// itself, so its caller could not know that an earlier copy is still on its way. The request for a range does not show
+// its view's mode.
 func isResent(req ports.Request) bool {
 	switch r := req.(type) {
 	case *ports.RawPutRequest:
 		return !r.ForCAS
 	case *ports.RawDeleteRequest:
+		return !r.ForCAS
+	case *ports.RawBatchPutRequest:
+		return !r.ForCAS
+	case *ports.RawBatchDeleteRequest:
 		return !r.ForCAS
 	case *ports.RawCompareAndSwapRequest:
 		return false

@@ -176,7 +176,7 @@ func TestTaskMayWaitForAnotherOnAChannel(t *testing.T) {
 func TestOthersStepWhileAFaultDelaysACall(t *testing.T) {
 	key := []byte("k")
 	put := func(ctx context.Context, _ *World, db *app.Client) string {
-		_ = db.Raw().Put(ctx, key, []byte("a")) // the client sends it again
+		_ = db.Raw(app.Unordered()).Put(ctx, key, []byte("a")) // the client sends it again
 		return ""
 	}
 	take := func(ctx context.Context, _ *World, db *app.Client) string {

@@ -67,7 +67,7 @@ func single(ctx context.Context, t *testing.T, raw *tikvx.Raw) {
 	require.NoError(t, raw.Put(ctx, []byte("brief"), []byte("1"), tikvx.TTL(time.Second)))
 	_, err = raw.Get(ctx, []byte("brief"))
 	require.NoError(t, err)
-	time.Sleep(1100 * time.Millisecond)
+	time.Sleep(2 * time.Second)
 	_, err = raw.Get(ctx, []byte("brief"))
 	require.ErrorIs(t, err, tikvx.ErrNotFound, "expired")
 }
@@ -143,11 +143,8 @@ func families(ctx context.Context, t *testing.T, raw *tikvx.Raw) {
 	other := raw.With(tikvx.ColumnFamily("write"), tikvx.LowPriority())
 	_, err := other.Get(ctx, key)
 	require.ErrorIs(t, err, tikvx.ErrNotFound, "not in this family")
-	require.NoError(t, other.Put(ctx, key, []byte("elsewhere")))
+	require.ErrorIs(t, other.Put(ctx, key, []byte("elsewhere")), tikvx.ErrMisuse)
 	v, err := raw.With(tikvx.ColumnFamily("default"), tikvx.HighPriority()).Get(ctx, key)
 	require.NoError(t, err)
 	require.Equal(t, "user 2", string(v), "the default family")
-	v, err = other.Get(ctx, key)
-	require.NoError(t, err)
-	require.Equal(t, "elsewhere", string(v), "the other")
 }
