@@ -81,7 +81,7 @@ func putCommand(t *target) *cobra.Command {
 			if ttl != 0 && !keys.raw {
 				return usageError("--ttl needs --raw: transactional keys do not expire")
 			}
-			if err := atomic.check(keys.raw); err != nil {
+			if err := atomic.check(cmd, keys.raw); err != nil {
 				return err
 			}
 			key, err := keys.parse("KEY", args[0])
@@ -120,7 +120,7 @@ func delCommand(t *target) *cobra.Command {
 		Use: "del KEY", Aliases: []string{"delete"}, Short: "Delete a key", Args: exactArgs(1),
 		Long: "Delete a key. It is not an error if the key does not exist.",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := atomic.check(keys.raw); err != nil {
+			if err := atomic.check(cmd, keys.raw); err != nil {
 				return err
 			}
 			key, err := keys.parse("KEY", args[0])

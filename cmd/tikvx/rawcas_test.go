@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx/adapters/sim"
@@ -56,6 +57,12 @@ func TestSwapWithLostResponseIsUnknown(t *testing.T) {
 	require.Equal(t, statusUnknown, status, &stderr)
 	require.Empty(t, out.String())
 	require.Contains(t, stderr.String(), "the swap may have happened")
+}
+
+func TestRawWritesAreAtomicByDefault(t *testing.T) {
+	for _, cmd := range []*cobra.Command{putCommand(&target{}), delCommand(&target{})} {
+		require.Equal(t, "true", cmd.Flag("atomic").DefValue, cmd.Name())
+	}
 }
 
 func TestAtomicFlagSelectsAtomicMode(t *testing.T) {
