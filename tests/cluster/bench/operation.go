@@ -46,9 +46,10 @@ var (
 	rawOperations = []operation{
 		{"raw-get", workers, []int{1, 32, 256}},
 		{"raw-put", workers, []int{1, 32, 256}},
+		{"raw-put-unordered", workers, []int{1, 32, 256}},
 		{"raw-batchget-100", workers, []int{1, 32}},
 		{"raw-get", service, []int{32, 256}},
 	}
 	// limitOperations lists the operations that the minimal loop in tests/peer/limit supports.
-	limitOperations = []string{"snapshot-get", "txn-get", "txn-put-fast", "raw-get", "raw-put"}
+	limitOperations = []string{"snapshot-get", "txn-get", "txn-put-fast", "raw-get", "raw-put", "raw-put-unordered"}
 )

@@ -12,14 +12,18 @@ import (
 // rawProgram returns the operations on raw keys.
 func rawProgram(raw *tikvx.Raw) measure.Program {
 	keys, value := measure.LoadedKeys(), measure.Value()
+	put := func(view *tikvx.Raw) measure.Operation {
+		return func(ctx context.Context, random *rand.Rand, worker int) error {
+			return view.Put(ctx, measure.OwnKey(random, worker), value)
+		}
+	}
 	operations := map[string]measure.Operation{
 		"raw-get": func(ctx context.Context, random *rand.Rand, _ int) error {
 			_, err := raw.Get(ctx, keys.One(random))
 			return err
 		},
-		"raw-put": func(ctx context.Context, random *rand.Rand, worker int) error {
-			return raw.Put(ctx, measure.OwnKey(random, worker), value)
-		},
+		"raw-put":           put(raw),
+		"raw-put-unordered": put(raw.With(tikvx.Unordered())),
 		"raw-batchget-100": func(ctx context.Context, random *rand.Rand, _ int) error {
 			_, err := raw.BatchGet(ctx, keys.Batch(random))
 			return err

@@ -13,14 +13,16 @@ import (
 // rawProgram returns the operations on raw keys.
 func rawProgram(raw *rawkv.Client) measure.Program {
 	keys, value := measure.LoadedKeys(), measure.Value()
+	put := func(ctx context.Context, random *rand.Rand, worker int) error {
+		return raw.Put(ctx, measure.OwnKey(random, worker), value)
+	}
 	operations := map[string]measure.Operation{
 		"raw-get": func(ctx context.Context, random *rand.Rand, _ int) error {
 			_, err := raw.Get(ctx, keys.One(random))
 			return err
 		},
-		"raw-put": func(ctx context.Context, random *rand.Rand, worker int) error {
-			return raw.Put(ctx, measure.OwnKey(random, worker), value)
-		},
+		"raw-put":           put,
+		"raw-put-unordered": put,
 		"raw-batchget-100": func(ctx context.Context, random *rand.Rand, _ int) error {
 			_, err := raw.BatchGet(ctx, keys.Batch(random))
 			return err
@@ -31,6 +33,7 @@ func rawProgram(raw *rawkv.Client) measure.Program {
 			if operations[name] == nil {
 				return nil, fmt.Errorf("unknown operation %q", name)
 			}
+			raw.SetAtomicForCAS(name == "raw-put") // the mode of tikvx's default view
 			return operations[name], nil
 		},
 	}

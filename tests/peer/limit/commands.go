@@ -58,11 +58,11 @@ func (r *regionCache) rawGet(ctx context.Context, key []byte) error {
 	})
 }
 
-// rawPut writes a raw key.
-func (r *regionCache) rawPut(ctx context.Context, key, value []byte) error {
+// rawPut writes a raw key, with its latch if atomic is set.
+func (r *regionCache) rawPut(ctx context.Context, key, value []byte, atomic bool) error {
 	return r.try(ctx, key, func(at *region) (*errorpb.Error, error) {
 		answer, err := at.leader.do(tikvpb.BatchCommandsRequest_Request{Cmd: &tikvpb.BatchCommandsRequest_Request_RawPut{
-			RawPut: &kvrpcpb.RawPutRequest{Context: at.header, Key: key, Value: value},
+			RawPut: &kvrpcpb.RawPutRequest{Context: at.header, Key: key, Value: value, ForCas: atomic},
 		}})
 		reply := answer.GetRawPut()
 		if err == nil && (reply == nil || reply.Error != "") {

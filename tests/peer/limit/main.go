@@ -60,9 +60,10 @@ func prepare(ctx context.Context, client pd.Client, name string, raw bool) (meas
 		}, nil
 	case "raw-get":
 		return func(ctx context.Context, random *rand.Rand, _ int) error { return at.rawGet(ctx, keys.One(random)) }, nil
-	case "raw-put":
+	case "raw-put", "raw-put-unordered":
+		atomic := name == "raw-put"
 		return func(ctx context.Context, random *rand.Rand, worker int) error {
-			return at.rawPut(ctx, measure.OwnKey(random, worker), value)
+			return at.rawPut(ctx, measure.OwnKey(random, worker), value, atomic)
 		}, nil
 	case "txn-put-fast":
 		return func(ctx context.Context, random *rand.Rand, worker int) error {
