@@ -168,8 +168,8 @@ var guarantees = []guarantee{
 	{"No write is sent twice", []string{
 		"TestRawWriteThatMayArriveLateIsNotSentAgain", "TestRawPutWithLostReplyDoesNotUndoADelete",
 	}},
-	{"Unordered views", []string{"TestOnlyUnorderedRawWritesAreRetried"}},
 	{"Unknown writes can arrive late", []string{"TestUnknownRawWriteUndoesTheNextUnlessBothAreSwaps"}},
+	{"Unordered views", []string{"TestOnlyUnorderedRawWritesAreRetried"}},
 	{"No early expiry", []string{"TestRawKeyLivesForItsTTL"}},
 	{"Batches are not atomic", []string{"TestRawBatchIsNotAtomic"}},
 	{"Checksums", []string{"TestRawChecksumDoesNotDependOnRegions"}},
