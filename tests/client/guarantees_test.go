@@ -222,6 +222,10 @@ var guarantees = []guarantee{
 	{"Destroying a range", []string{
 		"TestDestroyRangeIsBlockedUntilGCHasPassed", "TestRemovingARangeKeepsCommittedWritesOutsideIt",
 	}},
+	{"Backups and feeds", []string{
+		"app/backup/TestExportsHaveNoRemovedKeys", "app/backup/TestDestroyRangeIsBlockedByABackup",
+		"app/feed/TestVersionsStayUntilTheFeedHasAppliedTheirDeletion",
+	}},
 	{"Flashback restores the range", []string{
 		"TestFlashbackRestoresOnlyItsRange",
 		"TestFlashbackRestoresItsRangeUnderFaults",
