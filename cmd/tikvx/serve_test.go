@@ -87,6 +87,19 @@ func TestServeHasASafeTimestampFromTheStart(t *testing.T) {
 	require.Regexp(t, `"min_resolved_ts":[1-9]`, string(body))
 }
 
+// No TiKV of API version 1 has both transactions and TTLs.
+func TestServeRejectsWhatTiKVRejects(t *testing.T) {
+	t.Parallel()
+	pd, _, _ := serveInProcess(t)
+	_, _, stderr := call(t, "put", "k", "v", "--raw", "--ttl", "1h", "--pd", pd)
+	require.Contains(t, stderr, "ttl is not enabled")
+
+	pd, _, _ = serveInProcess(t, "--raw")
+	cli{t: t, pd: pd}.expect("", "put", "k", "v", "--raw", "--ttl", "1h")
+	status, _, stderr := call(t, "put", "k", "v", "--pd", pd)
+	require.Equal(t, 5, status, stderr)
+}
+
 func TestServeHasTheGivenClusterID(t *testing.T) {
 	t.Parallel()
 	pd, _, _ := serveInProcess(t, "--cluster-id", "42")

@@ -12,12 +12,12 @@ import (
 	"github.com/tikvx/tikvx"
 )
 
-// parseTimestamp parses an RFC 3339 time or a PD timestamp. It rejects timestamps from before 2015, when TiKV did not
-// exist, because a Unix time in seconds or milliseconds would be read as a timestamp of January 1970.
+// parseTimestamp parses an RFC 3339 time or a PD timestamp. It rejects timestamps from before 1999, because a Unix time
+// in seconds or milliseconds would be read as a timestamp of January 1970. A simulated test starts in the year 2000.
 func parseTimestamp(name, input string) (tikvx.Timestamp, error) {
 	if n, err := strconv.ParseUint(input, 10, 64); err == nil {
 		ts := tikvx.Timestamp(n)
-		if ts.Time().Year() < 2015 {
+		if ts.Time().Year() < 1999 {
 			return 0, usageError(fmt.Sprintf("%s: %d is too small for a PD timestamp (it would mean %s); "+
 				"write a time such as 2026-05-04T12:00:00Z",
 				name, n, formatTime(ts)))

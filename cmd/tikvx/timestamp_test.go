@@ -20,7 +20,11 @@ func TestParseTimestamp(t *testing.T) {
 	ts, err = parseTimestamp("--to", "2026-05-04T12:00:00Z")
 	require.NoError(t, err)
 	require.Equal(t, tikvx.TimestampAt(ts.Time()), ts)
-	for _, wrong := range []string{"yesterday", "0", "7", "-7", "+419430400000000007"} {
+	simulated := tikvx.TimestampAt(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC).Add(-time.Hour))
+	ts, err = parseTimestamp("--to", fmt.Sprint(uint64(simulated)))
+	require.NoError(t, err)
+	require.Equal(t, simulated, ts)
+	for _, wrong := range []string{"yesterday", "0", "7", "41943040000000000", "-7", "+419430400000000007"} {
 		_, err = parseTimestamp("--to", wrong)
 		require.Error(t, err, wrong)
 	}
