@@ -190,7 +190,8 @@ func TestReadsAtFutureTimestampsFailImmediately(t *testing.T) {
 // A Unix time that is mistaken for a timestamp lies in 1970, before any data was written.
 func TestUnixTimeAsTimestampIsMisuse(t *testing.T) {
 	t.Parallel()
-	runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, _ *sim.Task, _ *sim.World) {
+	simulated := sim.Config{Epoch: simtest.Epoch}
+	runTask(t, simulated, func(ctx context.Context, db *app.Client, _ *sim.Task, _ *sim.World) {
 		require.NoError(t, put(ctx, db, "a", "1"))
 		now, err := db.Timestamp(ctx)
 		require.NoError(t, err)
