@@ -137,7 +137,7 @@ func TestTransactionsCommitScanAndConflictAcrossRegions(t *testing.T) {
 func TestLostRawWriteIsUnknown(t *testing.T) {
 	t.Parallel()
 	db, c := openClient(t, sim.Config{RawKeys: true})
-	raw := db.Raw(tikvx.Atomic())
+	raw := db.Raw()
 	require.NoError(t, raw.Put(t.Context(), []byte("k"), []byte("0")))
 	script := func(text string) { c.Do(func(w *sim.World) { require.NoError(t, w.Script(text)) }) }
 	within := func(d time.Duration) context.Context {
@@ -159,7 +159,7 @@ func TestLostRawWriteIsUnknown(t *testing.T) {
 	require.Equal(t, tikvx.Unknown, tikvx.OutcomeOf(err), "the client cannot tell that the request was lost")
 
 	script("crash verb=RawDelete")
-	err = db.Raw().Delete(within(20*time.Second), []byte("k"))
+	err = db.Raw(tikvx.Unordered()).Delete(within(20*time.Second), []byte("k"))
 	require.NoError(t, err, "a delete that need not be linearizable is sent again to the next leader")
 }
 
@@ -213,7 +213,7 @@ func TestCounterMatchesOutcomesUnderFaults(t *testing.T) {
 		sim.FaultTransfer, sim.FaultSlow, sim.FaultStalePD)
 	db, c := openClient(t, sim.Config{RawKeys: true, Seed: 7, Faults: faults, Disturbance: 50 * time.Millisecond})
 	c.Do(func(w *sim.World) { require.NoError(t, w.Script("lose-reply verb=RawCompareAndSwap nth=10 times=3")) })
-	raw := db.Raw(tikvx.Atomic())
+	raw := db.Raw()
 	var mu sync.Mutex
 	applied, unknown := 0, 0
 	var workers sync.WaitGroup

@@ -25,7 +25,8 @@ func TestRequestsAreForwardedWhileLeaderIsDisconnected(t *testing.T) {
 	forwards := func() bool {
 		return slices.ContainsFunc(db.Health().Stores, func(s tikvx.StoreHealth) bool { return s.Via != 0 })
 	}
-	require.NoError(t, db.Raw().Put(t.Context(), []byte("k"), []byte("v")))
+	resending := db.Raw(tikvx.Unordered()) // the first attempt reaches the server, so it may have been applied
+	require.NoError(t, resending.Put(t.Context(), []byte("k"), []byte("v")))
 	sum, err := db.Raw().Checksum(t.Context(), tikvx.KeyRange{}) // a unary call
 	require.NoError(t, err)
 	require.EqualValues(t, 1, sum.Pairs)
