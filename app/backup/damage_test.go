@@ -204,7 +204,7 @@ func TestDamageNeverGivesAWrongExport(t *testing.T) {
 		// Without a base or with a renamed marker, a mismatch can cover more moments.
 		mayWiden := victim.kind != segmentKind && len(intact.Intervals) > 1
 		for at := ports.Timestamp(1); source[at] != nil; at++ {
-			pairs, ts, err := export(files, ExportOptions{At: at})
+			pairs, ts, err := exportOrEarlier(files, ExportOptions{At: at})
 			switch {
 			case err == nil:
 				require.Equal(t, source[ts], pairs, "at %d", at)

@@ -5,6 +5,8 @@ import (
 	"context"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"io/fs"
 	"log/slog"
 	"strings"
@@ -229,7 +231,7 @@ func (w *world) snapshot(ctx context.Context, ts ports.Timestamp) (data, error) 
 
 // requireExact requires that the export of a moment equals the source's snapshot, and returns the export's timestamp.
 func (w *world) requireExact(at ports.Timestamp) ports.Timestamp {
-	got, ts, err := export(w.disk.copy(), ExportOptions{At: at})
+	got, ts, err := exportOrEarlier(w.disk.copy(), ExportOptions{At: at})
 	w.NoErr(err)
 	want, err := w.snapshot(w.Context(), ts)
 	w.NoErr(err)
@@ -243,6 +245,20 @@ func inspect(t require.TestingT, dir fs.FS) Status {
 	status, err := Inspect(context.Background(), dir, InspectOptions{Verify: true})
 	require.NoError(t, err)
 	return status
+}
+
+// exportOrEarlier is export, but repeats an export that fails with ErrInexact, with AcceptEarlier. It fails unless
+// exactly those exports are earlier than asked.
+func exportOrEarlier(dir fs.FS, opts ExportOptions) (data, ports.Timestamp, error) {
+	pairs, ts, err := export(dir, opts)
+	opts.AcceptEarlier = errors.Is(err, ErrInexact)
+	if opts.AcceptEarlier {
+		pairs, ts, err = export(dir, opts)
+	}
+	if err == nil && (ts < opts.At) != opts.AcceptEarlier {
+		err = fmt.Errorf("the export of %d is at %d, with AcceptEarlier %t", opts.At, ts, opts.AcceptEarlier)
+	}
+	return pairs, ts, err
 }
 
 // export returns the pairs of an export, and the timestamp that it names. It reads the dump with encoding/json, and

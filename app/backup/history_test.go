@@ -83,14 +83,14 @@ func TestReadersRefuseExactlyTheMomentsAtWhichHistoriesDisagree(t *testing.T) {
 		b.record(files, first, ends[1]...)
 		later := rapid.SampledFrom(b.record(files, second, ends[0]...)).Draw(t, "ignored")
 		at := ports.Timestamp(rapid.IntRange(1, end+1).Draw(t, "at"))
-		got, ts, err := export(files, ExportOptions{At: at, AcceptMismatch: true})
+		got, ts, err := exportOrEarlier(files, ExportOptions{At: at, AcceptMismatch: true})
 		if at <= end && !maps.Equal(first.at(at), second.at(at)) {
 			require.ErrorIs(t, err, ErrDiverged)
 		} else {
 			require.NoError(t, err)
 			require.Equal(t, second.at(ts), got)
 		}
-		got, ts, err = export(files, ExportOptions{At: min(at, end), WithoutHistory: []string{later.name()}})
+		got, ts, err = exportOrEarlier(files, ExportOptions{At: min(at, end), WithoutHistory: []string{later.name()}})
 		require.NoError(t, err)
 		require.Equal(t, first.at(ts), got)
 		require.Equal(t, []Overlap{{2, end, !maps.Equal(first.at(end), second.at(end))}}, inspect(t, files).Overlaps)
@@ -116,17 +116,17 @@ func TestMixedCopyHidesNoWrite(t *testing.T) {
 			lost := history{15: c.key, 29: c.key}
 			b.record(files, lost, 10, 20, 30, 40)
 			second := b.record(files, nil, c.second...)
-			_, _, err := export(files, ExportOptions{At: c.at})
+			_, _, err := exportOrEarlier(files, ExportOptions{At: c.at})
 			require.ErrorIs(t, err, ErrDiverged)
 			named := slices.DeleteFunc(regexp.MustCompile(`changes-\S+`).FindAllString(err.Error(), -1), func(s string) bool {
 				e, _ := parseName(s)
 				return !slices.Contains(second, e)
 			})
-			got, ts, err := export(files, ExportOptions{At: c.at, WithoutHistory: named})
+			got, ts, err := exportOrEarlier(files, ExportOptions{At: c.at, WithoutHistory: named})
 			require.NoError(t, err)
 			require.Equal(t, lost.at(ts), got)
 			require.Contains(t, got, c.key)
-			_, _, err = export(files, ExportOptions{At: c.at, Range: app.SingleKey([]byte("a"))})
+			_, _, err = exportOrEarlier(files, ExportOptions{At: c.at, Range: app.SingleKey([]byte("a"))})
 			require.NoError(t, err, "the histories agree on this key")
 			require.True(t, inspect(t, files).Overlaps[0].Diverged)
 
@@ -164,7 +164,7 @@ func TestBrokenHistoryStillContradictsTheOther(t *testing.T) {
 			if isMissing {
 				delete(files, broken)
 			}
-			_, _, err := export(files, ExportOptions{At: 25})
+			_, _, err := exportOrEarlier(files, ExportOptions{At: 25})
 			if second == nil {
 				require.ErrorIs(t, err, ErrDiverged)
 			} else {

@@ -44,11 +44,42 @@ func TestCatchUpIsCutAtEachInterval(t *testing.T) {
 		for _, at := range moments {
 			require.LessOrEqual(w, at.Time().Sub(w.requireExact(at).Time()), w.opts.Every)
 		}
-		require.Empty(w, w.status().Inexact)
+		status := w.status()
+		require.Greater(w, status.Segments, len(moments))
+		require.Len(w, status.Inexact, 1, "adjacent segments form one span")
+		require.Less(w, status.Inexact[0].After, moments[0])
+		require.Equal(w, status.Position, status.Inexact[0].Before)
 	})
 }
 
-func TestExportThatWouldBeMuchEarlierNeedsConsent(t *testing.T) {
+func TestStatusJoinsOnlyAdjacentSegmentsOfTheSameKeys(t *testing.T) {
+	var b builder
+	files, _ := b.build("own", nil)
+	some, all := &comparison{app.PrefixRange([]byte("r")), DefaultEvery}, &comparison{}
+	for i, compared := range []*comparison{some, some, nil, some, all, all} {
+		segment := entry{segmentKind, ports.Timestamp(10*i + 1), ports.Timestamp(10*i + 11)}
+		files[segment.name()] = &fstest.MapFile{Data: b.zip(segmentText("own", segment, compared, nil))}
+	}
+	var spans []Span
+	for _, s := range inspect(t, files).Inexact {
+		spans = append(spans, s.Span)
+	}
+	require.Equal(t, []Span{{1, 21}, {31, 41}, {41, 61}}, spans)
+}
+
+func TestOneKeyThatBeginsWithRDoesNotHideACommit(t *testing.T) {
+	simulate(t, sim.Config{}, func(w *world) {
+		w.write(data{"room/1": "v"})
+		w.runOnce()
+		at := w.write(data{"order/1": "v"})
+		w.runOnce()
+		w.requireError(at, ErrInexact)
+		w.requireExport(ExportOptions{At: at, Range: app.PrefixRange([]byte("order/"))}, data{"order/1": "v"})
+		w.requireExport(ExportOptions{}, data{"order/1": "v", "room/1": "v"})
+	})
+}
+
+func TestExportThatWouldBeEarlierNeedsConsent(t *testing.T) {
 	simulate(t, sim.Config{}, func(w *world) {
 		w.runOnce()
 		w.skip(time.Hour)
@@ -65,7 +96,8 @@ func TestExportThatWouldBeMuchEarlierNeedsConsent(t *testing.T) {
 		require.Equal(w, app.PrefixRange([]byte("r")), spans[0].Range)
 		pairs, ts, err := export(w.disk.copy(), ExportOptions{At: at, AcceptEarlier: true})
 		w.NoErr(err)
-		require.Equal(w, []any{data{}, spans[0].After}, []any{pairs, ts})
+		require.Empty(w, pairs)
+		require.True(w, spans[0].After <= ts && ts < at)
 		w.requireExport(ExportOptions{At: at, Range: watchedKeys}, data{"a": "1"})
 
 		end := ports.TimestampAt(spans[0].Before.Time())
@@ -73,15 +105,15 @@ func TestExportThatWouldBeMuchEarlierNeedsConsent(t *testing.T) {
 	})
 }
 
-func TestInexactSegmentOfAnEarlyReleaseCoversAllKeysForAMinute(t *testing.T) {
+func TestInexactSegmentOfAnEarlyReleaseCoversAllKeys(t *testing.T) {
 	var b builder
 	files, _ := b.build("own", nil)
 	segment := entry{segmentKind, 1, shift(1, time.Hour)}
 	files[segment.name()] = &fstest.MapFile{Data: b.zip(segmentText("own", segment, &comparison{}, nil))}
-	_, at, err := export(files, ExportOptions{At: shift(1, time.Minute), Range: watchedKeys})
+	_, at, err := export(files, ExportOptions{At: 2, Range: watchedKeys, AcceptEarlier: true})
 	require.NoError(t, err)
 	require.EqualValues(t, 1, at)
-	_, _, err = export(files, ExportOptions{At: shift(1, time.Minute+time.Second), Range: watchedKeys})
+	_, _, err = export(files, ExportOptions{At: 2, Range: watchedKeys})
 	require.ErrorIs(t, err, ErrInexact)
 	require.ErrorContains(t, err, "of all keys")
 }

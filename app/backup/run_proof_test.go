@@ -70,7 +70,8 @@ func TestDeletionOfAllVersionsProvesNothing(t *testing.T) {
 			_, err := w.db.Admin().IgnoringBackups().DeleteRange(w.Context(), app.PrefixRange([]byte("r")))
 			w.NoErr(err)
 		})
-		w.requireExport(ExportOptions{At: at}, before)
+		w.requireError(at, ErrInexact)
+		w.requireExport(ExportOptions{At: at, AcceptEarlier: true}, before)
 	})
 }
 

@@ -83,7 +83,7 @@ func TestTimeOfAComparedSegmentsEndSelectsThatEnd(t *testing.T) {
 			require.Equal(t, ends[i+1], got)
 		}
 	}
-	_, got, err := export(files, ExportOptions{At: ends[1] - 1})
+	_, got, err := export(files, ExportOptions{At: ends[1] - 1, AcceptEarlier: true})
 	require.NoError(t, err)
 	require.Equal(t, ends[0], got, "a timestamp is never rounded up")
 }

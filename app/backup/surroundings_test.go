@@ -421,8 +421,14 @@ func (x *site) checkStatus() {
 	files := x.disk.copy()
 	status, err := Inspect(x.Context(), files, InspectOptions{})
 	x.NoErr(err)
-	for _, span := range status.Inexact {
-		require.Greater(x, span.Before.Time().Sub(span.After.Time()), time.Hour, "a catch-up within MaxLag is not cut")
+	f, err := openReadable(files)
+	x.NoErr(err)
+	_, err = f.inspect(x.Context(), false)
+	x.NoErr(err)
+	for e := range f.inexact {
+		if length := e.through.Time().Sub(e.after.Time()); length > time.Minute && f.links()[e.after].base != 0 {
+			require.Greater(x, length, time.Hour, "a catch-up within MaxLag is not cut")
+		}
 	}
 	for i := range 4 {
 		asked := x.all.commits[max(len(x.all.commits)-1-3*(i%3)-x.all.random.IntN(3), 0)].at // of the last three passes
@@ -438,9 +444,11 @@ func (x *site) checkStatus() {
 			require.ErrorIs(x, err, ErrInexact)
 			has := func(s InexactSpan) bool { return s.After < asked && asked < s.Before }
 			require.True(x, slices.ContainsFunc(status.Inexact, has), "the status lacks the span: %v", err)
+			at, err = x.export(files, ExportOptions{At: asked, Range: keys, AcceptEarlier: true})
+			x.NoErr(err)
+			require.Less(x, at, asked)
 		default:
-			require.LessOrEqual(x, at, asked)
-			require.LessOrEqual(x, asked.Time().Sub(at.Time()), time.Minute, "the export is too early")
+			require.Equal(x, asked, at)
 		}
 	}
 }

@@ -44,13 +44,16 @@ func TestBackupOfAllKeysNamesTheFlagsOfAnExactRestore(t *testing.T) {
 	advice := func(first, second string) string {
 		return `begin with "r".*\n.* with --at ` + good + " " + first + ", and again with --at " + good + " " + second + "\n"
 	}
-	require.NotContains(t, f.expectBackup(0, advice("--to r", "--from s"), "export", "--at", good), "order/1")
-	f.expectBackup(0, advice("--to r", "--from s"), "restore", "--at", good, "--dry-run", "--pd", f.pd)
+	require.Empty(t, f.expectBackup(2, "--accept-earlier", "export", "--at", good))
+	f.expectBackup(2, "--accept-earlier", "restore", "--at", good, "--yes", "--pd", f.pd)
+	const accept = "--accept-earlier"
+	require.NotContains(t, f.expectBackup(0, advice("--to r", "--from s"), "export", accept, "--at", good), "order/1")
+	f.expectBackup(0, advice("--to r", "--from s"), "restore", accept, "--at", good, "--dry-run", "--pd", f.pd)
 	f.expectBackup(0, advice("--from 'a b' --to r", "--key-format hex --from 73 --to 7401"),
-		"export", "--at", good, "--from", "a b", "--to", "t\x01")
-	f.expectBackup(0, good+" --to 72\n", "export", "--at", good, "--key-format", "hex", "--to", "73")
+		"export", accept, "--at", good, "--from", "a b", "--to", "t\x01")
+	f.expectBackup(0, good+" --to 72\n", "export", accept, "--at", good, "--key-format", "hex", "--to", "73")
 	f.expectBackup(0, "^tikvx: the backup did not record every commit.*\ntikvx: exported",
-		"export", "--at", good, "--prefix", "room/")
+		"export", accept, "--at", good, "--prefix", "room/")
 	for _, part := range []string{"--to=r", "--from=s"} {
 		f.expectBackup(0, "at timestamp "+good, "restore", "--at", good, part, "--yes", "--pd", f.pd)
 	}

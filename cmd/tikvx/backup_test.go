@@ -209,7 +209,8 @@ func TestBackupOfAllKeysSaysThatAnExportIsEarlier(t *testing.T) {
 	f.expect("", "put", "r1", "a")
 	moment := f.now()
 	stop()
-	f.expectBackup(0, "so the exported data is from .* earlier\n.*--to r.*\n.*exported 0 keys", "export", "--at", moment)
+	f.expectBackup(0, "so the exported data is from .* earlier\n.*--to r.*\n.*exported 0 keys", "export", "--at", moment,
+		"--accept-earlier")
 	f.expectBackup(0, "^tikvx: exported 1 key ", "export")
 }
 

@@ -176,6 +176,9 @@ func (c *exportChecker) compare(ctx context.Context, want sourceSnapshot, mayBeE
 		return err
 	}
 	cmd := c.export(ctx, want.ts)
+	if mayBeEarlier {
+		cmd.Args = append(cmd.Args, "--accept-earlier")
+	}
 	cmd.Stdout = file
 	_, failure := timed(cmd)
 	if err := errors.Join(file.Close(), ctx.Err()); err != nil {

@@ -137,7 +137,7 @@ func exported(t *testing.T, dir string, opts backup.ExportOptions) (pairs string
 func hasMoments(t *testing.T, dir string, moments map[int]string) {
 	t.Helper()
 	for second, want := range moments {
-		got := exported(t, dir, backup.ExportOptions{At: afterNewYear(second)})
+		got := exported(t, dir, backup.ExportOptions{At: afterNewYear(second), AcceptEarlier: true})
 		what := fmt.Sprintf("%s at second %d", filepath.Base(dir), second)
 		equal(t, what, fmt.Sprintf("%q", got), fmt.Sprintf("%q", want))
 	}

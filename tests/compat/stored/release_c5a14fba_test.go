@@ -32,6 +32,9 @@ var (
 func isExact(t *testing.T, dir string, second int) bool {
 	t.Helper()
 	report, err := backup.Export(t.Context(), os.DirFS(dir), io.Discard, backup.ExportOptions{At: afterNewYear(second)})
+	if errors.Is(err, backup.ErrInexact) {
+		return false
+	}
 	ok(t, err)
 	return report.Header.Timestamp == afterNewYear(second)
 }

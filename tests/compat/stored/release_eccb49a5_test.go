@@ -123,9 +123,9 @@ func TestRelease_eccb49a5_Backup(t *testing.T) {
 			equal(t, fmt.Sprint(name, " at ", second), pairsOf(t, dir, backup.ExportOptions{At: afterNewYear(second)}), want)
 		}
 		// Inside a segment only the keys that it has not compared are exact.
-		inside := backup.ExportOptions{At: afterNewYear(7)}
+		inside := backup.ExportOptions{At: afterNewYear(7), AcceptEarlier: true}
 		equal(t, name+" inside a segment", pairsOf(t, dir, inside), notedMoments[4])
-		inside.Range.End = []byte("d")
+		inside.Range.End, inside.AcceptEarlier = []byte("d"), false
 		equal(t, name+" without the compared keys", pairsOf(t, dir, inside), "a=2;")
 	}
 	printedAs(t, "noted-changes.txt", command(t, 0, "backup", "changes", fileEccb49a5("noted")))
