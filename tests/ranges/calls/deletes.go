@@ -47,6 +47,15 @@ func destroy(ctx context.Context, t *Target, r app.KeyRange) error {
 	return t.expectDeleted(ctx, r, t.db.Admin().DestroyRange(ctx, r, app.UnusedSince(t.collected)))
 }
 
+// findArchivedKeyspace expects none, because the target has not archived any.
+func findArchivedKeyspace(ctx context.Context, t *Target, r app.KeyRange) error {
+	name, err := app.AccessOf(t.db.SnapshotAt(0)).ArchivedKeyspace(ctx, r)
+	if name != "" {
+		return fmt.Errorf("the range lies in the archived keyspace %q", name)
+	}
+	return err
+}
+
 // CollectGarbage runs the GC round that DestroyRange needs, unless it has run. Call it before the calls that back up
 // data, whose barriers stay.
 func (t *Target) CollectGarbage(ctx context.Context) error {
