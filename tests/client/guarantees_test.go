@@ -45,6 +45,7 @@ var guarantees = []guarantee{
 	}},
 	{"Old snapshots", []string{
 		"TestOldSnapshotsFail", "TestSafePointCheckDetectsGCImmediately", "TestSnapshotAfterAMachinesSleep",
+		"TestOldSnapshotFailsRightAfterARoundWithoutNotice",
 	}},
 	{"Read committed", []string{"TestReadCommittedIgnoresLocksUnlessChecked"}},
 	{"Atomicity", []string{"TestSnapshotReadsAreConsistent"}},
