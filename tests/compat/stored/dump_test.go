@@ -15,7 +15,7 @@ import (
 	"github.com/tikvx/tikvx/app/dump"
 )
 
-// A stored dump loads, and a new dump of its keys has the same rows, count and checksum.
+// A stored dump loads, and a new dump has the same rows, count and checksum. Its last line adds the range.
 func TestDumpLoadsAndIsWrittenAgain(t *testing.T) {
 	stored, err := os.ReadFile(file("dump-1/transactional.jsonl"))
 	ok(t, err)
@@ -24,7 +24,8 @@ func TestDumpLoadsAndIsWrittenAgain(t *testing.T) {
 	equal(t, "value", string(command(t, 0, "get", pd, "user/2")), "two\nlines, \"ü\" 😀")
 	firstLine := regexp.MustCompile(`^.*\n`)
 	again := command(t, 0, "dump", pd, "--prefix", "user/")
-	equal(t, "dump", firstLine.ReplaceAllString(string(again), ""), firstLine.ReplaceAllString(string(stored), ""))
+	want := string(stored[:len(stored)-len("}\n")]) + `,"from":"user/","to":"user0"}` + "\n"
+	equal(t, "dump", firstLine.ReplaceAllString(string(again), ""), firstLine.ReplaceAllString(want, ""))
 }
 
 func TestRawDumpLoadsWithTimesOfExpiry(t *testing.T) {

@@ -230,7 +230,7 @@ func TestRelease_b7ad5137_TroubledBackup(t *testing.T) {
 		`cluster 7000000000000000001, "" to "", 4 bases, 8 segments, damaged []: 1-1 1-20 (mismatch) 21-26 1010-1036`)
 	hasMoments(t, dir, map[int]string{7: "mismatch", 24: "a=2;row=2;", 500: "gap", 1028: "a=3;row=2;", 1034: "a=3;"})
 	equal(t, "the newest moment after a gap", exported(t, dir, backup.ExportOptions{}), "gap")
-	accepted := backup.ExportOptions{At: afterNewYear(7), AcceptMismatch: true}
+	accepted := backup.ExportOptions{At: afterNewYear(7), AcceptMismatch: true, AcceptEarlier: true}
 	equal(t, "a moment inside a segment", exported(t, dir, accepted), "a=1;b=1;row=1;")
 	command(t, 1, "backup", "status", dir)
 

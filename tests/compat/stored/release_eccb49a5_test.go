@@ -120,7 +120,8 @@ func TestRelease_eccb49a5_Backup(t *testing.T) {
 	} {
 		equal(t, name, recorded(t, dir, true), "keep 720h0m0s, every 10s and 25s, 3 keys, damaged []: 1-39")
 		for second, want := range notedMoments {
-			equal(t, fmt.Sprint(name, " at ", second), pairsOf(t, dir, backup.ExportOptions{At: afterNewYear(second)}), want)
+			at := backup.ExportOptions{At: afterNewYear(second), AcceptEarlier: true}
+			equal(t, fmt.Sprint(name, " at ", second), pairsOf(t, dir, at), want)
 		}
 		// Inside a segment only the keys that it has not compared are exact.
 		inside := backup.ExportOptions{At: afterNewYear(7), AcceptEarlier: true}
@@ -168,7 +169,8 @@ func TestRelease_eccb49a5_BackupIsContinued(t *testing.T) {
 	} {
 		settings, _, _ := strings.Cut(recorded(t, dir, true), ":")
 		equal(t, name, settings, "keep 720h0m0s, every 10s and 1m0s, 3 keys, damaged []")
-		equal(t, name+" then", pairsOf(t, dir, backup.ExportOptions{At: afterNewYear(4)}), notedMoments[4])
+		then := backup.ExportOptions{At: afterNewYear(4), AcceptEarlier: true}
+		equal(t, name+" then", pairsOf(t, dir, then), notedMoments[4])
 		equal(t, name+" now", pairsOf(t, dir, backup.ExportOptions{}), "a=last;d=new;row=3;")
 	}
 }
