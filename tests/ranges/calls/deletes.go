@@ -28,7 +28,7 @@ func deleteInBatches(ctx context.Context, t *Target, r app.KeyRange) error {
 const maxRawBound = 8<<10 - key.PrefixLen
 
 func deleteRaw(ctx context.Context, t *Target, r app.KeyRange) error {
-	err := t.db.Raw().DeleteRange(ctx, r.Start, r.End)
+	err := t.resendingRaw().DeleteRange(ctx, r.Start, r.End)
 	if max(len(r.Start), len(r.End)) > maxRawBound && errors.Is(err, app.ErrTooLarge) {
 		return nil
 	}

@@ -114,6 +114,9 @@ func (t *Target) admin() *app.Admin {
 	return t.db.Admin()
 }
 
+// resendingRaw returns a view whose writes succeed even if a merge leaves the outcome of an attempt unknown.
+func (t *Target) resendingRaw() *app.Raw { return t.db.Raw(app.Unordered()) }
+
 // fill gives all keys a value. It then reads them, so that the commit leaves no lock.
 func (t *Target) fill(ctx context.Context, value string) (err error) {
 	if t.Raw {
@@ -121,7 +124,7 @@ func (t *Target) fill(ctx context.Context, value string) (err error) {
 		for _, k := range t.space.Keys {
 			pairs = append(pairs, app.KV{Key: []byte(k), Value: []byte(value)})
 		}
-		err = t.db.Raw().BatchPut(ctx, pairs)
+		err = t.resendingRaw().BatchPut(ctx, pairs)
 	} else {
 		err = t.db.Update(ctx, func(_ context.Context, tx *app.Txn) error { return t.putAll(tx, value) })
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
 )
 
 // A write adds a second to its TTL. A load must not add it again.
@@ -32,4 +33,31 @@ func TestRepeatedCopiesKeepTheTimeOfExpiry(t *testing.T) {
 		_, err = raw.Get(ctx, key)
 		require.ErrorIs(w, err, app.ErrNotFound)
 	})
+}
+
+// A load takes the latch by default, and yet does not end when a connection breaks.
+func TestRawLoadTakesTheLatchAndResends(t *testing.T) {
+	for name, c := range map[string]struct {
+		option  app.RawOption
+		latches []bool
+		outcome app.Outcome
+	}{
+		"default":   {nil, []bool{true, true}, app.Applied},
+		"atomic":    {app.Atomic(), []bool{true}, app.Unknown},
+		"unordered": {app.Unordered(), []bool{false, false}, app.Applied},
+	} {
+		simulate(t, sim.Config{RawKeys: true}, 1, func(w *simtest.World, db *app.Client) {
+			var latches []bool
+			w.Intercept(ports.VerbRawBatchPut, func(x *sim.Exchange) {
+				latches = append(latches, x.Request.(*ports.RawBatchPutRequest).ForCAS)
+				if len(latches) == 1 {
+					x.Fail(ports.CauseConnection)
+				}
+			})
+			opts := LoadOptions{RawOptions: []app.RawOption{c.option}}
+			_, err := Load(w.Context(), db, file(dumpText(data{"k": "v"}, true)), opts)
+			require.Equal(w, c.outcome, app.OutcomeOf(err), name)
+			require.Equal(w, c.latches, latches, name)
+		})
+	}
 }
