@@ -39,25 +39,26 @@ func TestRepeatedCopiesKeepTheTimeOfExpiry(t *testing.T) {
 func TestRawLoadTakesTheLatchAndResends(t *testing.T) {
 	for name, c := range map[string]struct {
 		option  app.RawOption
-		latches []bool
+		latch   bool
 		outcome app.Outcome
 	}{
-		"default":   {nil, []bool{true, true}, app.Applied},
-		"atomic":    {app.Atomic(), []bool{true}, app.Unknown},
-		"unordered": {app.Unordered(), []bool{false, false}, app.Applied},
+		"default":   {nil, true, app.Applied},
+		"atomic":    {app.Atomic(), true, app.Unknown},
+		"unordered": {app.Unordered(), false, app.Applied},
 	} {
 		simulate(t, sim.Config{RawKeys: true}, 1, func(w *simtest.World, db *app.Client) {
-			var latches []bool
+			sent := 0
 			w.Intercept(ports.VerbRawBatchPut, func(x *sim.Exchange) {
-				latches = append(latches, x.Request.(*ports.RawBatchPutRequest).ForCAS)
-				if len(latches) == 1 {
+				require.Equal(w, c.latch, x.Request.(*ports.RawBatchPutRequest).ForCAS, name)
+				sent++
+				if sent == 1 {
 					x.Fail(ports.CauseConnection)
 				}
 			})
 			opts := LoadOptions{RawOptions: []app.RawOption{c.option}}
 			_, err := Load(w.Context(), db, file(dumpText(data{"k": "v"}, true)), opts)
 			require.Equal(w, c.outcome, app.OutcomeOf(err), name)
-			require.Equal(w, c.latches, latches, name)
+			require.Equal(w, c.outcome == app.Applied, sent > 1, name)
 		})
 	}
 }
