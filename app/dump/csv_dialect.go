@@ -6,11 +6,12 @@ import (
 )
 
 // Dialect says how the fields of a CSV or TSV file are quoted or escaped. PostgreSQL and MySQL end every row with a
-// line ending, so in their dialects a last row without one causes a warning that the file may be cut off.
+// line ending, so in their dialects a last row without one is an error, because the file may be cut off.
 type Dialect uint8
 
 const (
-	// DialectDefault is DialectCSV, with a warning for a file that another dialect would read differently.
+	// DialectDefault is DialectCSV, but fails with [ErrAmbiguous] if the file could be a database's text export with other
+	// pairs. Quotes around a field count as such a difference only in TSV, or if an unquoted field has a quote.
 	DialectDefault Dialect = iota
 	// DialectCSV has fields that may be in double quotes, as in RFC 4180. A backslash is an ordinary character.
 	DialectCSV

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -15,20 +16,20 @@ import (
 	"github.com/tikvx/tikvx/app/internal/dumpfile"
 )
 
-// readTable returns the pairs of a file as a load of raw keys reads them, and the warnings about their meaning.
-func readTable(text string, opts CSVOptions, allowsEmpty bool) (data, ambiguities, error) {
+// readTable returns the pairs of a file as a load of raw keys reads them.
+func readTable(text string, opts CSVOptions, allowsEmpty bool) (data, error) {
 	in, err := openInput(pipe(text), &LoadOptions{Raw: true, CSV: opts}, func(bool, bool) pairRules {
 		return pairRules{limits: app.Limits{Key: 1000, Value: 1000}, emptyValues: true, asksOfEmpty: !allowsEmpty}
 	})
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	d := data{}
 	err = dumpfile.Drain(in, func(p dumpfile.Pair) error {
 		d[string(p.Key)] = string(p.Value)
 		return nil
 	})
-	return d, in.ambiguities, err
+	return d, err
 }
 
 // drawnTable is a table with the way in which it is exported.
@@ -42,7 +43,7 @@ type drawnTable struct {
 }
 
 func drawTable(t *rapid.T) drawnTable {
-	// A table has few kinds of pieces, so that one hard piece is not hidden by the warning for another.
+	// A table has few kinds of pieces, so that one hard piece is not hidden by the error for another.
 	pieces := rapid.SliceOfN(rapid.SampledFrom(hardPieces), 1, 4).Draw(t, "pieces")
 	cell := rapid.Map(rapid.SliceOfN(rapid.SampledFrom(append(pieces, "z")), 1, 3), func(parts []string) string {
 		return strings.Join(parts, "")
@@ -89,8 +90,23 @@ func (d *drawnTable) export(w *tableWriter, separator string) (text string, opts
 // manual states, even if MySQL has written values that all end with CR.
 func hasOnlyCRLF(text string) bool { return strings.Count(text, "\n") == strings.Count(text, "\r\n") }
 
-// With the right flags a table loads exactly, without a warning. With fewer flags, and with the flags of a dialect for
-// a form that none reads, it loads exactly, gets a warning, or is refused. A NULL never loads in silence.
+// looksOrdinary reports whether a file cannot be told from ordinary CSV with other pairs. That is a file with a row of
+// white space, which is skipped. Without a dialect, it is also an export in which all quotes are where a writer of CSV
+// puts them. In TSV, one of them must be doubled too.
+func looksOrdinary(text, separator string, w *tableWriter, opts CSVOptions) bool {
+	if !opts.Dialect.hasEscapes() && regexp.MustCompile(`(^|[\r\n])[ \t\x1a`+separator+`]+[\r\n]`).MatchString(text) {
+		return true
+	}
+	field := `("([^"]|"")*"|[^"\r\n` + separator + `]*)`
+	isCSV := regexp.MustCompile(`^(` + field + `[\r\n` + separator + `])*$`).MatchString(text)
+	quoted := regexp.MustCompile(`"([^"]|"")*"`).FindAllString(text, -1)
+	hasDoubled := slices.ContainsFunc(quoted, func(field string) bool { return strings.Count(field, `"`) > 2 })
+	return opts.Dialect == DialectDefault && w.dialect != DialectCSV && w.dialect != DialectDefault && isCSV &&
+		(hasDoubled || separator != "\t" && strings.Contains(text, `"`))
+}
+
+// With the right flags a table loads exactly. With fewer flags, and with the flags of a dialect for a form that none
+// reads, it loads exactly or is refused, unless it looks like ordinary CSV. A NULL never loads.
 func TestTablesLoadExactlyOrSaySo(t *testing.T) {
 	divideChecks(t, 5) // a case has the files of all writers
 	rapid.Check(t, func(t *rapid.T) {
@@ -111,10 +127,9 @@ func TestTablesLoadExactlyOrSaySo(t *testing.T) {
 			if w.dialect != DialectDefault && !hasNull {
 				exact := right
 				exact.Verbatim = true
-				got, warnings, err := readTable(file, exact, true)
+				got, err := readTable(file, exact, true)
 				require.NoError(t, err, "%s: %q", w.name, text)
 				require.Equal(t, want, got, "%s: %q", w.name, text)
-				require.Empty(t, warnings, "%s: %q", w.name, text)
 			}
 			guesses := []CSVOptions{plain, plain, right}
 			guesses[1].Separator = separator
@@ -125,10 +140,10 @@ func TestTablesLoadExactlyOrSaySo(t *testing.T) {
 				guesses = guesses[2:]
 			}
 			for _, opts := range guesses {
-				got, warnings, err := readTable(file, opts, false)
+				got, err := readTable(file, opts, false)
 				if err != nil {
 					require.ErrorIs(t, err, ErrFormat)
-				} else if len(warnings) == 0 {
+				} else if !maps.Equal(want, got) && !looksOrdinary(text, string(separator), &w, opts) {
 					require.Equal(t, want, got, "%s, with %+v: %q", w.name, opts, text)
 				}
 			}
@@ -152,9 +167,78 @@ func TestJoinedTablesLoadExactlyOrSaySo(t *testing.T) {
 		if text == "" || strings.HasPrefix(text, dumpfile.BOM) || w.dialect == DialectMySQL && hasOnlyCRLF(text+more) {
 			return
 		}
-		got, warnings, err := readTable(text+mark+more, opts, false)
-		if err == nil && len(warnings) == 0 {
+		got, err := readTable(text+mark+more, opts, false)
+		if err == nil && !maps.Equal(want, got) && !looksOrdinary(text+mark+more, separator, &w, opts) &&
+			!looksOrdinary(text+more, separator, &w, opts) {
 			require.Equal(t, want, got, "%s: %q", w.name, text+mark+more)
 		}
+	})
+}
+
+// couldBeExport reports whether a database's text export with this separator could be text: all lines that are not
+// blank have the same number of fields, and at least two. With needsEscapes, each backslash must begin an escape.
+func couldBeExport(text, separator string, needsEscapes bool) bool {
+	escape := `\\\r\n|\\[\\bfnrtvx0-7"'\t\r\n` + separator + `]`
+	fields := []string{
+		`\\N|([^\\\n` + separator + `]|` + escape + `)*`,
+		`\\N|[^\\"\n` + separator + `]*|"([^\\"]|` + escape + `)*"`,
+	}
+	if !needsEscapes {
+		fields = append(fields, `[^\n`+separator+`]*`)
+	}
+	first, _, _ := strings.Cut(text, "\n")
+	for width := 2; width <= 1+strings.Count(text, separator); width++ {
+		for _, field := range fields {
+			row := fmt.Sprintf(`(%s)([%s](%[1]s)){%[3]d}`, field, separator, width-1)
+			if regexp.MustCompile(`^((` + row + `|\s*)\r?\n)+$`).MatchString(text) {
+				return true
+			}
+		}
+		if width > strings.Count(first, separator) && !strings.ContainsAny(first, `\"`) {
+			break
+		}
+	}
+	return false
+}
+
+// A comma-separated file that follows RFC 4180 loads without flags. It is refused only if it could be a database's text
+// export with other pairs: one with a NULL, with escapes or, without a header, with another separator.
+func TestRFC4180IsRefusedOnlyIfItCouldBeAnExport(t *testing.T) {
+	pieces := []string{
+		"a", "n", "t", "N", "U", "0", ".", " ", ",", ";", "|", `"`, `"a"`, "'", `\`, `\\`, `\N`, "NULL", "\r\n", "{", "#",
+	}
+	rapid.Check(t, func(t *rapid.T) {
+		few := rapid.SliceOfN(rapid.SampledFrom(pieces), 1, 5).Draw(t, "pieces")
+		cell := rapid.Map(rapid.SliceOfN(rapid.SampledFrom(append(few, "z")), 1, 3), func(parts []string) string {
+			return strings.Join(parts, "")
+		})
+		table := drawnTable{value: 1, hasHeader: rapid.Bool().Draw(t, "header")}
+		width := rapid.IntRange(2, 3).Draw(t, "width")
+		for _, key := range rapid.SliceOfNDistinct(cell, 1, 4, rapid.ID).Draw(t, "keys") {
+			if strings.TrimSpace(key) == "" {
+				key += "k" // a row of white space is skipped
+			}
+			table.rows = append(table.rows, append([]string{key}, rapid.SliceOfN(cell, width-1, width-1).Draw(t, "row")...))
+		}
+		w := tableWriter{ending: "\r\n", field: func(text, separator string) (string, bool) {
+			return csvWriter("", rapid.IntRange(0, 3).Draw(t, "quoted") == 3)(text, separator)
+		}}
+		text, opts, want := table.export(&w, ",")
+		cut := rapid.SampledFrom([]string{"", w.ending}).Draw(t, "cut")
+		got, err := readTable(strings.TrimSuffix(text, cut), opts, false)
+		if err == nil {
+			require.Equal(t, want, got, "%q", text)
+			return
+		}
+		require.ErrorIs(t, err, ErrAmbiguous, "%q", text)
+		hasNull := regexp.MustCompile(`(?m)(^|,)(\\N|NULL)[,\r]`).MatchString(text)
+		hasEscapes := strings.Contains(text, `\`) && couldBeExport(text, ",", true)
+		hasOtherSeparator := !table.hasHeader && (couldBeExport(text, ";", false) || couldBeExport(text, "|", false))
+		require.True(t, hasNull || hasEscapes || hasOtherSeparator, "%q: %v", text, err)
+
+		opts.Dialect, opts.Separator = DialectCSV, ','
+		got, err = readTable(text, opts, false)
+		require.NoError(t, err, "%q", text)
+		require.Equal(t, want, got, "%q", text)
 	})
 }

@@ -64,14 +64,14 @@ func TestNoteOfSeveralLinesHidesNoRow(t *testing.T) {
 	require.Equal(t, data{"a": "1"}, mustRead(t, "key, value, note\na, 1, \"\"\n\"\", \"\", \"\"\n"))
 
 	const shortRow = "key, value, note\na, 1, \"\nb, 2\nc, 3, \"\n"
-	_, _, err := readTable(shortRow, CSVOptions{Spaced: true}, true)
+	_, err := readTable(shortRow, CSVOptions{Spaced: true}, true)
 	require.ErrorContains(t, err, "line 3: the row has only 2")
-	got, _, err := readTable(shortRow, CSVOptions{Verbatim: true}, true)
+	got, err := readTable(shortRow, CSVOptions{Verbatim: true}, true)
 	require.NoError(t, err)
 	require.Equal(t, data{"a": "1"}, got)
 
 	opts := CSVOptions{NoHeader: true, Spaced: true, Columns: []string{"1", "2"}}
-	got, _, err = readTable("a, 1, \"\nb, 2, \"\n", opts, true)
+	got, err = readTable("a, 1, \"\nb, 2, \"\n", opts, true)
 	require.NoError(t, err)
 	require.Equal(t, data{"a": "1", "b": "2"}, got)
 }

@@ -46,6 +46,10 @@ type csvRows struct {
 	ignoredQuotes quoteReading
 	// verbatim lets such a quote enclose lines that could be rows.
 	verbatim bool
+	// rivals, if not nil, receives each byte of a text without escapes.
+	rivals *csvRivals
+	// hasDoubledQuote is set once a quoted field has contained a quote, and hasBareQuote once an unquoted field has.
+	hasDoubledQuote, hasBareQuote bool
 
 	// content holds the kept fields of the current row, without quotes and escapes. count is the number of all its
 	// fields.
@@ -145,6 +149,9 @@ func (r *csvRows) readFields(state fieldState) error {
 		}
 		endsCRLF := r.countLine(c)
 		r.classify(previous, c)
+		if r.rivals != nil {
+			r.rivals.read(c)
+		}
 		previous = c
 		switch {
 		case state == inQuoted && c == '"':
@@ -172,7 +179,7 @@ func (r *csvRows) readFields(state fieldState) error {
 			state, f.quoted, r.hasQuoted = inQuoted, true, true
 		case c == '"' && state == afterQuote:
 			r.add(c)
-			state = inQuoted
+			state, r.hasDoubledQuote = inQuoted, true
 		case state == afterQuote:
 			return formatError(r.line, `text follows the closing quote of a field; write a quote within quotes as ""`)
 		case c == '\\' && r.dialect.hasEscapes():
@@ -182,6 +189,7 @@ func (r *csvRows) readFields(state fieldState) error {
 			previous = 0
 		default:
 			r.add(c)
+			r.hasBareQuote = r.hasBareQuote || c == '"'
 			state = inUnquoted
 		}
 	}

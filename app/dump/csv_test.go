@@ -2,6 +2,7 @@ package dump
 
 import (
 	"encoding/binary"
+	"errors"
 	"io"
 	"math/rand/v2"
 	"runtime"
@@ -45,9 +46,12 @@ func checkCSV(t *testing.T, seed uint64) {
 		want[key] = value
 		text += row(key, value, field())
 	}
-	text = pick("", "\ufeff") + strings.TrimSuffix(text, pick("", ending))
-	text = pick(text, utf16Text(binary.LittleEndian, text), utf16Text(binary.BigEndian, text))
+	marked := "\ufeff" + strings.TrimSuffix(text, pick("", ending))
+	text = pick(marked[3:], marked, utf16Text(binary.LittleEndian, marked), utf16Text(binary.BigEndian, marked))
 	got, err := readAll(pipe(text), LoadOptions{})
+	if errors.Is(err, ErrAmbiguous) {
+		got, err = readAll(pipe(text), LoadOptions{CSV: CSVOptions{Dialect: DialectCSV}})
+	}
 	require.NoError(t, err, "seed %d: %q", seed, text)
 	require.Equal(t, want, got, "seed %d: %q", seed, text)
 }
@@ -77,9 +81,9 @@ func TestCSVColumnsAreFoundByNameOrNumber(t *testing.T) {
 		"sep=|\nkey|value\na|1":                            {},
 		"key:value\na:1":                                   {Separator: ':'},
 		"Users\nn;ID;Name\nx;a;1":                          csvOptions("id name", false),
-		"Users,,\n,n,name\na,x,1":                          csvOptions("1 3", false),
+		"Users,,\n,n,name\na,x,1":                          {Columns: []string{"1", "name"}},
 		"\n,\na\t1":                                        csvOptions("", true),
-		"1;\"x,y,z\";a":                                    csvOptions("3 1", true),
+		"1;\"x,y,z\";a\n1;x;a":                             csvOptions("3 1", true),
 	} {
 		got, err := readAll(pipe(text), LoadOptions{CSV: opts})
 		require.NoError(t, err, "%q", text)
@@ -99,12 +103,12 @@ func TestAmbiguousCSVIsRejectedWithLineAndCause(t *testing.T) {
 		{text: ",,\n", want: "only empty rows"},
 		{text: "k\xe9y,value\n", want: "line 1: the text is not valid UTF-8"},
 		{text: "key,value\r\na,1\r\nb,s\xe9cret", want: "line 3: the text is not valid UTF-8"},
-		{text: "key,value,Key\n", want: `line 1: two columns have the name "key"`},
-		{text: "secret,1\nkey,value\nb,2", want: "line 1: the row could be data, but is above the header in line 2"},
-		{text: "# export\nsecret,1\n\nkey,value\nb,2", want: "line 2: the row could be data"},
+		{text: "key,value,Key\n", want: `line 1: the input is ambiguous: two columns have the name "key"`},
+		{text: "secret,1\nkey,value\nb,2", want: "line 1: the input is ambiguous: the row could be data"},
+		{text: "# export\nsecret,1\n\nkey,value\nb,2", want: "line 2: the input is ambiguous: the row could be data"},
 		{text: "a, 1\nsecret,1\n\nkey,value\nb,2", want: "ignore the lines above the header with --skip 3"},
-		{text: "secret,\"1\n2\"\nkey,value\nb,2", want: "line 1: the row could be data"},
-		{text: "secret, 1\nkey, value\nb, 2", want: "line 1: the row could be data"},
+		{text: "secret,\"1\n2\"\nkey,value\nb,2", want: "line 1: the input is ambiguous: the row could be data"},
+		{text: "secret, 1\nkey, value\nb, 2", want: "line 1: the input is ambiguous: the row could be data"},
 		{text: "key\tvalue\na\t\"secret\"1\n", want: "or name the format of the file with --dialect"},
 		{"key,value\n", "fewer lines than the 2 that --skip names", CSVOptions{Skip: 2}},
 		{"t\r\nkey,value\nsecret", "line 3: the row has only 1", CSVOptions{Skip: 1}},
@@ -112,8 +116,8 @@ func TestAmbiguousCSVIsRejectedWithLineAndCause(t *testing.T) {
 		{"\\N\tsecret", "line 1: the key is NULL", headerless(DialectMySQL)},
 		{"a\t1\n\\.\n\nsecret\t2", `line 4: text follows the line \.`, headerless(DialectPostgreSQL)},
 		{"a\t\\\n\nb\tsecret\\", "line 3: the input ends after a backslash", headerless(DialectMySQL)},
-		{"a\t1\r\nb\tsecret\n", "line 2: the row ends with LF, but the first with CRLF", headerless(DialectMySQL)},
-		{text: "key,value\na,1\n\ufeffkey,value", want: "line 3: the row repeats the header"},
+		{"key\tvalue\r\nb\tsecret\n", "line 2: the row ends with LF, but the first", CSVOptions{Dialect: DialectMySQL}},
+		{text: "key,value\na,1\n\ufeffkey,value", want: "line 3: the input is ambiguous: the row looks like a header"},
 		{text: "key, value\na,  secret", want: "line 2: a field has spaces around it"},
 		{text: "key ,value\nsecret ,1", want: "line 2: a field has spaces around it"},
 		{text: "t\r\nkey,value\r\na,\"\r\n\r\"\r\nb,secret,2", want: "line 6: the row has 3 fields, but line 2 has 2"},
@@ -127,8 +131,9 @@ func TestAmbiguousCSVIsRejectedWithLineAndCause(t *testing.T) {
 		{`{"id":"secret","name":"Ada"}`, `line 1: the input is JSON Lines`, csvOptions("1 2", false)},
 		{`{"id":"secret","name":"Ada"}` + "\r\n", `line 1: the input is JSON Lines`, csvOptions("", true)},
 		{"{secret},1\n", `no header has the columns`, csvOptions("id name", false)},
-		{"secret,1;2\n", `line 1: both ',' and ';' may separate the fields`, csvOptions("", true)},
+		{"secret,1;2\n", `line 1: the input is ambiguous: both ',' and ';' may separate the fields`, csvOptions("", true)},
 		{"secret,1,2\n", "line 1: the row has 3 fields; name the key and the value", csvOptions("", true)},
+		{"secret,1\\,2\n", "; or name the format of the file with --dialect", csvOptions("", true)},
 		{"\nsecret\na,1", "line 2: the row does not have the columns 1 and 2", csvOptions("", true)},
 	} {
 		_, err := readAll(pipe(c.text), LoadOptions{CSV: c.opts})
@@ -166,7 +171,7 @@ func TestWideCSVRowIsRejectedInLittleMemory(t *testing.T) {
 	} {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		src, err := openCSV(file(c.text), &CSVOptions{Dialect: c.dialect}, pairRules{}, 8<<20, new(ambiguities))
+		src, err := openCSV(file(c.text), &CSVOptions{Dialect: c.dialect}, pairRules{}, 8<<20)
 		if err == nil {
 			err = dumpfile.Drain(src, nil)
 		}
@@ -188,12 +193,11 @@ func TestDialectsGiveTheExportedValues(t *testing.T) {
 		want    data
 	}{
 		{DialectPostgreSQL, "a\t\"It begins\nb\tends\"\r\n \t \n\\.\n", data{"a": `"It begins`, "b": `ends"`, " ": " "}},
-		{DialectPostgreSQL, `a\tb` + "\t" + `\b\f\n\r\t\v\\\Z\"`, data{"a\tb": "\b\f\n\r\t\v\\Z\""}},
-		{DialectPostgreSQL, "a\t" + `\0\1011\777\8\x4g\xFf0\xg\x`, data{"a": "\x00A1\xff8\x04g\xff0xgx"}},
+		{DialectPostgreSQL, `a\tb` + "\t" + `\b\f\n\r\t\v\\\Z\"` + "\n", data{"a\tb": "\b\f\n\r\t\v\\Z\""}},
+		{DialectPostgreSQL, "a\t" + `\0\1011\777\8\x4g\xFf0\xg\x` + "\n", data{"a": "\x00A1\xff8\x04g\xff0xgx"}},
 		{DialectPostgreSQL, "\\\\N\t\\Nx\\N\n\\.\tx,y;z\n", data{`\N`: "NxN", ".": "x,y;z"}},
-		{DialectMySQL, "a\t" + `\0\b\n\r\t\Z\\\f\x41\101"`, data{"a": "\x00\b\n\r\t\x1a\\fx41101\""}},
+		{DialectMySQL, "a\t" + `\0\b\n\r\t\Z\\\f\x41\101"` + "\n", data{"a": "\x00\b\n\r\t\x1a\\fx41101\""}},
 		{DialectMySQL, "a\r\\\t\t1\r\\\n2\nb\t3\r\n", data{"a\r\t": "1\r\n2", "b": "3\r"}},
-		{DialectMySQL, "a\t1\r\nb\t2\r\n", data{"a": "1", "b": "2"}},
 		{DialectNone, "\"a\t\\N\rb\"\tC:\\new\\\r\n", data{`"a`: `\N`, `b"`: `C:\new\`}},
 		{DialectNone, "a,\"1\n", data{"a": `"1`}},
 		{DialectCSV, "a\t\"1\\n\t\"\n", data{"a": "1\\n\t"}},
@@ -218,14 +222,18 @@ func TestQuoteAfterASpaceHidesNoRow(t *testing.T) {
 		"key, owner, value\na, \"Smith, John\", 1\nb, \"x, \", 2\nc, \",\", \"3\"\n",
 		"key, x, y, value\na, \"p, q\", \"best\" one, 1\nb, \"p, q\", 2\nc, \"27, \"p, q\", 3\n",
 	} {
-		require.Equal(t, data{"a": "1", "b": "2", "c": "3"}, mustRead(t, text), "%q", text)
+		got, err := readTable(text, CSVOptions{}, true)
+		if errors.Is(err, ErrAmbiguous) {
+			got, err = readTable(text, CSVOptions{Separator: ',', Spaced: true}, true)
+		}
+		require.NoError(t, err, "%q", text)
+		require.Equal(t, data{"a": "1", "b": "2", "c": "3"}, got, "%q", text)
 	}
 	_, err := readAll(pipe("key, value, note\na, 1, \"p, q\nb, 2, r\"\n"), LoadOptions{})
 	require.ErrorContains(t, err, "line 2: the row has 4 fields")
 
 	long := strings.Repeat("v", 2*csvSlack)
-	src, err := openCSV(pipe("key, owner, value\na, \"Smith, John\", "+long), &CSVOptions{}, pairRules{}, 1<<20,
-		new(ambiguities))
+	src, err := openCSV(pipe("key, owner, value\na, \"Smith, John\", "+long), &CSVOptions{}, pairRules{}, 1<<20)
 	require.NoError(t, err)
 	pair, err := src.Next()
 	require.NoError(t, err)
@@ -241,7 +249,7 @@ func TestCutExportOfADatabaseReplacesNothing(t *testing.T) {
 			require.NoError(w, err)
 			_, err = Load(w.Context(), db, file(whole[:9]), opts)
 			require.ErrorIs(w, err, ErrAmbiguous)
-			require.ErrorContains(w, err, "line 2 has no line ending")
+			require.ErrorContains(w, err, "line 2: the input is ambiguous: the row has no line ending")
 			require.Equal(w, data{"a": "1", "b": "hello", "c": "3"}, contents(w, db, false))
 		})
 	}
@@ -254,8 +262,8 @@ func TestEveryCutWithinARowIsReported(t *testing.T) {
 		for i, row := range rows {
 			for n := 1; n <= len(row); n++ {
 				text := strings.Join(rows[:i], "") + row[:n]
-				_, warnings, err := readTable(text, CSVOptions{Dialect: dialect, Verbatim: true}, true)
-				require.Equal(t, n < len(row), err != nil || len(warnings) > 0, "%v %q: %v", dialect, text, err)
+				_, err := readTable(text, CSVOptions{Dialect: dialect, Verbatim: true}, true)
+				require.Equal(t, n < len(row), err != nil, "%v %q: %v", dialect, text, err)
 			}
 		}
 	}
@@ -263,73 +271,13 @@ func TestEveryCutWithinARowIsReported(t *testing.T) {
 
 func TestFirstRowOfPunctuationIsData(t *testing.T) {
 	for text, want := range map[string]data{
-		";\t;\na\t1\n":                nil, // also an empty row with semicolons
+		";\t;\na\t1\n":                {";": ";", "a": "1"},
 		"\";\",\",\"\na,1\n":          {";": ",", "a": "1"},
 		"\"\"\"\",\" \"\na,1\n":       {`"`: " ", "a": "1"},
 		",,\n\"\",\"\"\n;\n\t\na,1\n": {"a": "1"},
 	} {
 		got, err := readAll(pipe(text), LoadOptions{CSV: headerless(DialectDefault)})
-		if want == nil {
-			require.ErrorContains(t, err, "--separator")
-			continue
-		}
 		require.NoError(t, err, "%q", text)
 		require.Equal(t, want, got, "%q", text)
-	}
-}
-
-func TestEveryGuessGivesAWarning(t *testing.T) {
-	for _, c := range []struct {
-		text string
-		opts CSVOptions
-		want []string
-	}{
-		{text: "sep=,\n\nkey,value\n\"a\",\\n\n"},
-		{text: "key\tvalue\na\t5\" disk\n"},
-		{text: "key, value\na,1\n"},
-		{text: "key\tvalue\n\"a\"\t\\n\n", opts: CSVOptions{Dialect: DialectCSV}},
-		{text: "Users\nkey,value\na,1\n", opts: CSVOptions{Skip: 1}},
-		{text: "Users, May\n\n#a,1\nkey,value\na,1\n", want: []string{"line 1 is skipped", "line 3 is skipped"}},
-		{"t\nid,name\na,1", csvOptions("1 2", false), []string{"line 1 is skipped", "line 2 is taken for the header"}},
-		{text: "key, value\nb,1\na, 1\nc, 2\n", want: []string{"line 3, .* the space after the separator is dropped"}},
-		{text: "key\tvalue\nb\t1\na\t\"x\nc\ty\"\nd\t\\n\n", want: []string{"line 3, .* --dialect"}},
-		{text: "key\tvalue\na\tC:\\\\dir\n", want: []string{"line 2, .* --dialect"}},
-		{"a\tNULL\n", headerless(DialectMySQL), []string{"line 1, .* the text NULL"}},
-		{text: "key\tvalue\r\na\t1\r\nb\t2"},
-		{text: "key\tvalue\nb\t1\na\t2\r\n", want: []string{"line 3, .* line endings are mixed.* --dialect"}},
-		{text: "key,value\nb,\",\"\na,\\N\n", want: []string{"line 3, .* for a NULL.* --dialect"}},
-		{text: "key;value\na;NULL\n", want: []string{"line 2, .* for a NULL.* --dialect .* --separator ';'"}},
-		{text: "key,value\na,C:\\dir\nb,\"x, y\"\nc,\"say \"\"hi\"\"\"\n"},
-		{text: "\"key\",\"value\"\n\"a\",\"1\"\n"},
-		{text: "key,value\na,1\nb,\"2\"\n", want: []string{"line 3, .* quotes are removed"}},
-		{"a,C:\\\\new\nb,two\\nlines\n", headerless(DialectDefault), []string{"line 1, .* backslashes are kept"}},
-		{"\"a\",\"two\\\nlines\"\n", headerless(DialectDefault), []string{"line 1, .* backslashes are kept"}},
-		{"1\t\"a\"\n", headerless(DialectMySQL), []string{"line 1, .* quotes around a field"}},
-		{"a|x,y\n", headerless(DialectDefault), []string{"line 1, .* --separator"}},
-		{"a,1\n\ufeffb,2\n", headerless(DialectCSV), []string{"line 2, .* joined"}},
-		{text: "key,value\na,1\nvalue,key\n2,b\n", want: []string{"line 3, .* looks like a header"}},
-		{text: "key, value, note\na,1, \"\nb,2, \"\n", want: []string{"line 2, .* a quote after a space"}},
-		{text: "key, value, owner\na,1, \"Smith, John\"\n"},
-		{"a\t1\n\\.", headerless(DialectPostgreSQL), nil},
-		{"a\t1\nb\t2", headerless(DialectPostgreSQL), []string{"line 2 has no line ending"}},
-		{"a\t\"1\"\n", headerless(DialectMySQL), nil},
-		{"a\t1\r\nb\t2\r\n", headerless(DialectMySQL), []string{"line 1, .* the CR .* --verbatim"}},
-		{"key\tvalue\r\na\t1\r\n", CSVOptions{Dialect: DialectMySQL}, nil},
-		{text: "key,value\na,1\nb,2\x1a", want: []string{"line 3, .* ends with an end-of-file mark"}},
-		{
-			"a,\"1\"\n", CSVOptions{NoHeader: true, Dialect: DialectMySQL, Separator: ','},
-			[]string{"line 1, .* quotes around a field"},
-		},
-	} {
-		simulate(t, sim.Config{Stores: 1}, 1, func(w *simtest.World, db *app.Client) {
-			for _, r := range []io.Reader{pipe(c.text), file(c.text)} {
-				report, err := Load(w.Context(), db, r, LoadOptions{CSV: c.opts, DryRun: true})
-				require.NoError(w, err, "%q", c.text)
-				require.Len(w, report.Warnings, len(c.want), "%q", c.text)
-				for i, want := range c.want {
-					require.Regexp(w, want, report.Warnings[i].Error())
-				}
-			}
-		})
 	}
 }

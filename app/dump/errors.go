@@ -18,8 +18,8 @@ var (
 	ErrIncomplete = dumpfile.ErrIncomplete
 	// ErrChecksum means that the pairs of a dump do not match the count or the checksum in its last line.
 	ErrChecksum = dumpfile.ErrChecksum
-	// ErrAmbiguous means that the pairs of a line depend on which program wrote the file. Warnings match it, and so do the
-	// errors that they become with [LoadOptions.Strict].
+	// ErrAmbiguous means that the pairs of a line depend on which program wrote the file. The error's text names the
+	// cause, and the flag of "tikvx load" that decides. [LoadOptions] and [CSVOptions] have a field for each flag.
 	ErrAmbiguous = errscope.New("the input is ambiguous")
 	// ErrKind means that raw and transactional keys would be mixed, or that one kind was mistaken for the other.
 	ErrKind = errscope.New("the other kind of keys")
@@ -39,7 +39,7 @@ type FormatError struct {
 
 // Error implements error.
 func (e *FormatError) Error() string {
-	if _, namesLine := e.Err.(*ambiguity); namesLine || e.Line == 0 {
+	if e.Line == 0 {
 		return e.Err.Error()
 	}
 	return "line " + strconv.Itoa(e.Line) + ": " + e.Err.Error()
@@ -54,26 +54,6 @@ func (e *FormatError) Unwrap() error { return e.Err }
 // formatError returns a FormatError whose cause is formatted as by fmt.Errorf.
 func formatError(line int, format string, args ...any) error {
 	return &FormatError{Line: line, Err: fmt.Errorf(format, args...)}
-}
-
-// ambiguity is a warning about the meaning of a line. Its text names the line, and the flag that resolves the
-// ambiguity.
-type ambiguity struct {
-	line int
-	text string
-}
-
-// Error implements error.
-func (a *ambiguity) Error() string { return a.text }
-
-// Is makes the warning match [ErrAmbiguous].
-func (a *ambiguity) Is(target error) bool { return target == ErrAmbiguous }
-
-// ambiguities collects the warnings about the meaning of an input.
-type ambiguities []*ambiguity
-
-func (list *ambiguities) add(line int, format string, args ...any) {
-	*list = append(*list, &ambiguity{line: line, text: fmt.Sprintf(format, args...)})
 }
 
 // NotEmptyError names a key that makes a load fail if neither Overwrite nor Replace is set. It matches [ErrNotEmpty].

@@ -30,8 +30,6 @@ type input struct {
 	// longestKey and largestPair describe the pairs so far, and lastExpiry is their latest time of expiry.
 	longestKey, largestPair extreme
 	lastExpiry              int64
-	// ambiguities is complete once the input has been read.
-	ambiguities ambiguities
 }
 
 // extreme describes the pair with the highest measure so far. The measure is the length of the key, or the size of the
@@ -49,8 +47,7 @@ func (e *extreme) offer(measure, size, line int) {
 type pairRules struct {
 	limits                app.Limits
 	emptyKey, emptyValues bool
-	// asksOfEmpty is set if an empty field is loaded as an empty value, but causes a warning because it may stand for
-	// NULL.
+	// asksOfEmpty is set if an empty field is rejected although empty values are allowed, because it may stand for NULL.
 	asksOfEmpty bool
 }
 
@@ -97,7 +94,7 @@ func openInput(r io.Reader, opts *LoadOptions, rules rulesFunc) (*input, error) 
 	in.pairRules = rules(in.raw, in.header != nil)
 	file = io.MultiReader(&head, file)
 	if in.header == nil && isCSV(first, &opts.CSV) {
-		in.src, err = openCSV(file, &opts.CSV, in.pairRules, in.maxPair(), &in.ambiguities)
+		in.src, err = openCSV(file, &opts.CSV, in.pairRules, in.maxPair())
 		return in, inputError(err)
 	}
 	maxPair := in.maxPair()

@@ -21,14 +21,15 @@ const (
 )
 
 // Load writes the pairs of r into the cluster. Without Replace it deletes nothing. r may hold a dump, JSON Lines as
-// "tikvx scan --json" prints them, CSV or TSV; in UTF-8 or UTF-16; and compressed with gzip or not. Empty input is an
-// error, since it may be the result of a dump that failed early. Every error is a [*LoadError], and the report is valid
-// even after an error. Only ctx limits the call's duration. It does not interrupt a blocked read of r.
+// "tikvx scan --json" prints them, CSV or TSV; in UTF-8, or UTF-16 with a byte-order mark; and compressed with gzip or
+// not. Empty input is an error, since it may be the result of a dump that failed early. Every error is a [*LoadError],
+// and the report is valid even after an error. Only ctx limits the call's duration. It does not interrupt a blocked
+// read of r.
 //
 // # Verification
 //
 // Load reads the whole input before the first write, and fails with a [*FormatError] for a wrong count or checksum, a
-// missing last line, a malformed line, or a pair that the client would reject.
+// missing last line, a malformed or ambiguous line ([ErrAmbiguous]), or a pair that the client would reject.
 //
 // A dump may have pairs that only other clients write: an empty transactional value, the empty raw key, or a pair above
 // the default [app.Limits]. Load writes them. Only limits that were set with [app.WithLimits] apply to a dump.
@@ -38,7 +39,7 @@ const (
 // [ErrChecksum] the written keys and values may be wrong: load an intact dump with Replace.
 //
 // All other input that can be read only once, or whose keys are not ascending, is sorted first. Beyond 32 MiB this
-// needs a temporary file of about the input's uncompressed size. If a key occurs more than once, its last line wins.
+// needs a temporary file of about the input's uncompressed size. A key with different values needs LastWins.
 //
 // # Existing keys and interrupted loads
 //

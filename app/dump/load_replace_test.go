@@ -107,38 +107,15 @@ func TestFormerTimestampAndWarningsPrecedeTheFirstWrite(t *testing.T) {
 				}
 			},
 		}
-		_, err := Load(w.Context(), db, pipe("key,value\na,1\na,NULL\n"), opts)
-		w.NoErr(err)
-		require.Equal(w, []string{"warning", "warning", "write"}, events)
+		_, err := Load(w.Context(), db, pipe(dumpText(data{strings.Repeat("k", 8000): "1"}, false)), opts)
+		require.ErrorIs(w, err, app.ErrTooLarge)
+		require.Equal(w, []string{"warning", "write"}, events)
 
 		events, opts.Replace = nil, true
 		_, err = Load(w.Context(), db, pipe(dumpText(data{"a": "2"}, false)), opts)
 		w.NoErr(err)
 		require.Equal(w, []string{"former", "write"}, events)
 	})
-}
-
-func TestStrictLoadFailsUntilAnOptionSettlesTheQuestion(t *testing.T) {
-	for text, settled := range map[string]LoadOptions{
-		"Users\nkey,value\na,1\n": {CSV: CSVOptions{Skip: 1}},
-		"key,value\na,\\n\n":      {CSV: CSVOptions{Dialect: DialectCSV}},
-		"key, value\na, 1\n":      {CSV: CSVOptions{Separator: ',', Spaced: true}},
-		"key,value\na,1\n , \n":   {CSV: CSVOptions{Verbatim: true}},
-		"key,value\na,1\na,2\n":   {LastWins: true},
-	} {
-		simulate(t, sim.Config{Stores: 1}, 1, func(w *simtest.World, db *app.Client) {
-			for _, opts := range []LoadOptions{{Strict: true}, {Replace: true, All: true}} {
-				_, err := Load(w.Context(), db, file(text), opts)
-				require.ErrorIs(w, err, ErrAmbiguous, "%q", text)
-				require.ErrorIs(w, err, ErrFormat)
-				require.Regexp(w, `line \d.* --.*; 0 keys were written`, err.Error())
-			}
-			settled.Strict = true
-			report, err := Load(w.Context(), db, file(text), settled)
-			w.NoErr(err)
-			require.Empty(w, report.Warnings)
-		})
-	}
 }
 
 // The stores accept the pair of the greatest length, and reject one more byte.

@@ -61,8 +61,8 @@ type LoadReport struct {
 	Existing, Expired int64
 	// Splits is the number of keys at which regions were split.
 	Splits int
-	// Warnings name ambiguous lines ([ErrAmbiguous]), sizes above TiKV's default limits, and failures that did not stop
-	// the load, such as a scatter that PD rejected.
+	// Warnings name sizes above TiKV's default limits, and failures that did not stop the load, such as a scatter that PD
+	// rejected.
 	Warnings []error
 	// Phase is the current or last phase, and Read the number of pairs that this phase has read, without those that wait
 	// in temporary files to be written.

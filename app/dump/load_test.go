@@ -51,7 +51,7 @@ func TestOtherDataInRangeNeedsOverwrite(t *testing.T) {
 	pairs := numbered(12)
 	for i, form := range inputForms(pairs, false) {
 		simulate(t, sim.Config{}, 1, func(w *simtest.World, db *app.Client) {
-			opts := LoadOptions{chunkSize: smallChunk, Atomic: i%2 == 0}
+			opts := LoadOptions{chunkSize: smallChunk, Atomic: i%2 == 0, LastWins: true}
 			stored := data{"k0001": pairs["k0001"]}
 			for _, foreign := range []string{"k0011", "k0010+"} {
 				stored[foreign] = "foreign"
@@ -151,7 +151,7 @@ func TestDryRunOnlyReads(t *testing.T) {
 		stored := data{"k0004": pairs["k0004"]}
 		store(w, db, false, stored)
 		for _, form := range inputForms(pairs, false) {
-			report, err := Load(w.Context(), db, form.reader(), LoadOptions{DryRun: true, RegionSize: 1})
+			report, err := Load(w.Context(), db, form.reader(), LoadOptions{DryRun: true, RegionSize: 1, LastWins: true})
 			w.NoErr(err)
 			require.Equal(w, [3]int64{12, 1, 0}, [3]int64{report.Keys, report.Existing, report.Written})
 		}
@@ -165,7 +165,7 @@ func TestLastLineOfKeyWinsAndNoTemporaryFileStays(t *testing.T) {
 	text := shuffledRows(pairs, rand.New(rand.NewPCG(1, 4)))
 	for _, runSize := range []int{1, 500, 0} {
 		simulate(t, sim.Config{}, 1, func(w *simtest.World, db *app.Client) {
-			opts := LoadOptions{TempDir: dir, runSize: runSize, chunkSize: smallChunk}
+			opts := LoadOptions{TempDir: dir, LastWins: true, runSize: runSize, chunkSize: smallChunk}
 			report, err := Load(w.Context(), db, pipe(text), opts)
 			w.NoErr(err)
 			require.Equal(w, pairs, contents(w, db, false))
@@ -266,7 +266,7 @@ func TestKilledLoadIsFinishedByRepeatingIt(t *testing.T) {
 		random := rand.New(rand.NewPCG(seed, 5))
 		opts := LoadOptions{
 			Raw: seed%4 == 0, Atomic: seed%4 == 1, Parallel: 1 + random.IntN(4), RegionSize: 100,
-			TempDir: dir, chunkSize: smallChunk, runSize: 500,
+			TempDir: dir, LastWins: true, chunkSize: smallChunk, runSize: 500,
 		}
 		form := inputForms(pairs, opts.Raw)[seed%5]
 		simulate(t, sim.Config{RawKeys: opts.Raw}, seed, func(w *simtest.World, db *app.Client) {

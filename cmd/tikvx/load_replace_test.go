@@ -74,7 +74,7 @@ func TestReplaceRejectsWhatItCannotDo(t *testing.T) {
 		{part, "--yes --all", "not inside the range of the dump"},
 		{part, "--yes --prefix=", "no range is named"},
 		{part, "--yes --edited", "--replace needs a range"},
-		{"key,value\nb,\\N", "--yes --all", "line 2, .* --dialect"},
+		{"key,value\nb,\\N", "--yes --all", "line 2: .* --dialect"},
 		{"key,value\nb,1\nc," + strings.Repeat("v", 5000), "--yes --all", "line 3: .*; 0 keys .*; raise that limit"},
 	} {
 		status, _, stderr := callWith(t, c[0], strings.Fields("load --replace --pd "+u.pd+" "+c[1])...)

@@ -140,21 +140,22 @@ func TestLoadReadsTheColumnsOfCSV(t *testing.T) {
 	u := cli{t: t, pd: cluster(t, sim.Config{RawKeys: true})}
 	u.expectWithInput("Ada|1\n", "loaded 1 raw key\n",
 		"load", "--raw", "--for-cas", "--no-header", "--columns", "2,1", "--separator", "|")
-	status, out, stderr := callWith(t, "Key;Value\r\n2;old\r\n2;Grace", "load", "--raw", "--pd", u.pd)
-	require.Zero(t, status, stderr)
-	require.Equal(t, "loaded 1 raw key\n", out)
-	require.Contains(t, stderr, "warning: line 2 is ignored, because line 3 has the same key")
+	const repeated = "Key;Value\r\n2;old\r\n2;Grace"
+	status, _, stderr := callWith(t, repeated, "load", "--raw", "--pd", u.pd)
+	require.Equal(t, statusUsage, status, stderr)
+	require.Regexp(t, "line 2: .* line 3 gives the same key another value; add --last-wins", stderr)
+	u.expectWithInput(repeated, "loaded 1 raw key\n", "load", "--raw", "--last-wins")
 	u.expect("1\tAda\n2\tGrace\n", "scan", "--raw")
 }
 
-func TestLoadNamesWhatItHasToGuess(t *testing.T) {
+func TestLoadNamesTheFlagThatDecides(t *testing.T) {
 	t.Parallel()
 	u := cli{t: t, pd: cluster(t, sim.Config{})}
 	const file = "Export\nkey\tvalue\na\t\"two\\nlines\"\n"
 	status, _, stderr := callWith(t, file, "load", "--verify")
-	require.Zero(t, status, stderr)
-	require.Regexp(t, `warning: line 1 is skipped.* --skip 1 .*\n.*warning: line 3.* --dialect `, stderr)
-	status, _, stderr = callWith(t, file, "load", "--skip", "1", "--dialect", "postgresql", "--pd", u.pd)
+	require.Equal(t, statusUsage, status, stderr)
+	require.Regexp(t, `line 3: the input is ambiguous: .* --dialect `, stderr)
+	status, _, stderr = callWith(t, file, "load", "--dialect", "postgresql", "--pd", u.pd)
 	require.Zero(t, status, stderr)
 	require.Empty(t, stderr)
 	u.expect("\"two\nlines\"", "get", "a")
