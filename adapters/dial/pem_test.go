@@ -83,7 +83,7 @@ func TestUnusablePEMFileIsRejectedWithItsCause(t *testing.T) {
 		"^key: .* in DER or PKCS #12":                    {ca, cert, der(key)},
 		"^ca: .* line 1 is incomplete":                   {ca[:100], cert, key},
 		"^ca: .* the file is empty":                      {"\n", cert, key},
-		"^ca: .* line 1: the text is in UTF-32":          {"\xff\xfe\x00\x00", cert, key},
+		"^ca: .* line 1: a zero byte: .* UTF-32":         {"\xff\xfe\x00\x00", cert, key},
 		"^ca: no certificate in PEM form is valid":       {block("CERTIFICATE", nil), cert, key},
 		"^cert with key: .* does not match":              {ca, cert, otherKey},
 	} {

@@ -171,3 +171,11 @@ func TestKeyWithTwoValuesNeedsLastWins(t *testing.T) {
 		})
 	}
 }
+
+func TestDamagedUTF16IsRejected(t *testing.T) {
+	whole := utf16Text(binary.LittleEndian, "\ufeffkey,value\na,12345")
+	for _, text := range []string{whole[:len(whole)-1], whole + "\x3d\xd8y\x00\n\x00"} {
+		_, err := readAll(pipe(text), LoadOptions{})
+		require.ErrorContains(t, err, "line 2: the text is not valid UTF-16")
+	}
+}

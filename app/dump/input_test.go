@@ -122,8 +122,10 @@ func checkSavedForms(t *testing.T, seed uint64) {
 		}
 		ending := []string{"\n", "\r\n", "\r", " \n\t\n"}[random.IntN(4)]
 		text = strings.Repeat(ending, random.IntN(2)) + strings.ReplaceAll(text, "\n", ending)
-		text = []string{"", "\ufeff"}[random.IntN(2)] + strings.TrimSuffix(text, []string{"", ending}[random.IntN(2)])
-		text = []string{text, utf16Text(binary.LittleEndian, text), utf16Text(binary.BigEndian, text)}[random.IntN(3)]
+		text = strings.TrimSuffix(text, []string{"", ending}[random.IntN(2)])
+		marked := dumpfile.BOM + text
+		forms := []string{text, marked, utf16Text(binary.LittleEndian, marked), utf16Text(binary.BigEndian, marked)}
+		text = forms[random.IntN(len(forms))]
 		if random.IntN(4) == 0 {
 			text = gzipped(text)
 		}
@@ -307,7 +309,8 @@ func TestTextMayBeginLikeAZipArchive(t *testing.T) {
 func FuzzInput(f *testing.F) {
 	whole := dumpText(data{"a": "1", "\xff": "\"\n"}, true)
 	for i, text := range []string{
-		whole, gzipped(whole), utf16Text(binary.LittleEndian, whole), "key,value\na,\"1\n2\"\n", "title\nKey;Value\ra;1",
+		whole, gzipped(whole), utf16Text(binary.LittleEndian, dumpfile.BOM+whole),
+		"key,value\na,\"1\n2\"\n", "title\nKey;Value\ra;1",
 		`{"key":"\ud83d\ude00","value_hex":"ff","expires":"2030-01-01T00:00:00+01:00"}`,
 	} {
 		f.Add([]byte(text), uint64(i))

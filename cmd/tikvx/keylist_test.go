@@ -20,7 +20,7 @@ func TestResavedKeyListGivesTheSameKeys(t *testing.T) {
 	for format, lists := range map[notation][]string{
 		asBytes: {
 			"a\nü\n", "\ufeffa\r\nü", "a\rü\r", "\na\n\r\nü\n\n", "\xff\xfea\x00\r\x00\n\x00\xfc\x00",
-			"\xfe\xff\x00a\x00\r\x00\xfc", "a\x00\n\x00\xfc\x00\n\x00", "\x00a\x00\n\x00\xfc\x00\n",
+			"\xfe\xff\x00a\x00\r\x00\xfc",
 		},
 		asHex: {"\ufeff61\r\n\r\nc3bc\r\n"},
 	} {
@@ -71,8 +71,9 @@ func TestLongLineOfKeyListIsRejectedBeforeItsEnd(t *testing.T) {
 
 func TestUnreadableKeyListIsRejectedWithLineAndCause(t *testing.T) {
 	for list, want := range map[string]string{
-		"\xff\xfe\n\x00a":               "standard input, line 2: the text ends within a character",
-		"\xff\xfe\x00\x00a\x00\x00\x00": "standard input, line 1: the text is in UTF-32",
+		"\xff\xfe\n\x00a":               "standard input, line 2: the text is not valid UTF-16",
+		"\xff\xfe\x00\x00a\x00\x00\x00": "standard input, line 1: a zero byte",
+		"6\x001\x00\n\x00":              "UTF-16 without a byte-order mark",
 		"\x28\x75\x37\x62\n\x00":        "standard input, line 2: a zero byte",
 		"61\n\n0x\n":                    "standard input, line 3: empty",
 	} {

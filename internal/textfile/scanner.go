@@ -6,6 +6,9 @@ import (
 	"io"
 )
 
+// bufferSize is the initial size of a scanner's buffer.
+const bufferSize = 64 << 10
+
 // Scanner reads a text file line by line. It decodes the file as [NewReader] does. A line ends with LF, CRLF, CR or
 // the end of the file. Empty lines are returned like others.
 type Scanner struct {

@@ -60,9 +60,9 @@ func TestEveryEncodingGivesTheLinesOfTheText(t *testing.T) {
 		}
 		for _, form := range []struct{ file, invalid string }{
 			{text, "\xfca"}, {"\ufeff" + text, "\xff"},
-			{inUTF16(binary.LittleEndian, text), "\x00\xd8a\x00"},
+			{inUTF16(binary.LittleEndian, "\ufeff"+text), "\x00\xd8a\x00"},
 			{inUTF16(binary.LittleEndian, "\ufeff"+text), "a"},
-			{inUTF16(binary.BigEndian, text), "\xdc\x00"},
+			{inUTF16(binary.BigEndian, "\ufeff"+text), "\xdc\x00"},
 			{inUTF16(binary.BigEndian, "\ufeff"+text), "\x00\x00"},
 		} {
 			decoded, err := Decode([]byte(form.file))
@@ -84,13 +84,15 @@ func TestEveryEncodingGivesTheLinesOfTheText(t *testing.T) {
 
 func TestOtherEncodingsAreRejectedWithLineAndCause(t *testing.T) {
 	for file, want := range map[string]Error{
-		"\xff\xfe\x00\x00a\x00\x00\x00":         {1, causeUTF32},
-		"\x00\x00\xfe\xff\x00\x00\x00a":         {1, causeUTF32},
-		"a\x00\x00\x00":                         {1, causeUTF32},
-		"\x00\x00\x00a":                         {1, causeUTF32},
+		"\xff\xfe\x00\x00a\x00\x00\x00":         {1, causeZero},
+		"\x00\x00\xfe\xff\x00\x00\x00a":         {1, causeZero},
+		"a\x00\x00\x00":                         {1, causeZero},
+		"\x00\x00\x00a":                         {1, causeZero},
 		"a\r\nM\xfcller\r\n":                    {2, causeNotUTF8},
-		"a\nb\n\xe4\xb8":                        {3, causeCut},
-		"\xff\xfe\n\x00\x3d\xd8a\x00":           {2, causeSurrogate},
+		"a\nb\n\xe4\xb8":                        {3, causeNotUTF8},
+		"\xff\xfe\n\x00a":                       {2, causeNotUTF16},
+		inUTF16(binary.LittleEndian, "a\n"):     {1, causeZero},
+		"\xff\xfe\n\x00\x3d\xd8a\x00":           {2, causeNotUTF16},
 		inUTF16(binary.LittleEndian, "用户\n"):    {2, causeZero},
 		inUTF16(binary.LittleEndian, "一a\nb\n"): {1, causeZero},
 	} {
@@ -121,7 +123,7 @@ func TestLongLineIsRejectedWithoutBeingReadWhole(t *testing.T) {
 }
 
 func TestLineIsReturnedWithoutWaitingForMoreInput(t *testing.T) {
-	for _, typed := range []string{"\n", "y\n", "y\r", "ü\n", "\ufeff\n", "\xff\xfe\n\x00", "y\x00\n\x00"} {
+	for _, typed := range []string{"\n", "y\n", "y\r", "ü\n", "\ufeff\n", "\xff\xfe\n\x00"} {
 		waited := false
 		more := pieces{strings.NewReader(""), func() int { waited = true; return 1 }}
 		s := NewScanner(io.MultiReader(iotest.OneByteReader(strings.NewReader(typed)), more), 10)
@@ -134,9 +136,6 @@ func TestFailedSourceGivesItsErrorAndNoPartialLine(t *testing.T) {
 	lines, err := scanAll(io.MultiReader(strings.NewReader("a\nb\xc3"), iotest.ErrReader(io.ErrUnexpectedEOF)), 10)
 	require.Equal(t, []string{"a"}, lines)
 	require.Equal(t, io.ErrUnexpectedEOF, err)
-
-	_, err = scanAll(pieces{strings.NewReader("a"), func() int { return 0 }}, 10)
-	require.Equal(t, io.ErrNoProgress, err)
 }
 
 func BenchmarkScanner(b *testing.B) {

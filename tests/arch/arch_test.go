@@ -37,7 +37,7 @@ func TestTree(t *testing.T) {
 		t.Error(f)
 	}
 	require.Empty(t, unused, "unused exceptions")
-	require.Empty(t, innerLayerDeps(g), "ports, core and app depend on the standard library only")
+	require.Empty(t, innerLayerDeps(g), "ports, core and app depend only on the standard library and x/text")
 	require.Empty(t, extraModules(g), "the root package brings modules that kvproto, grpc and pd/client do not")
 }
 

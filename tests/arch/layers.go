@@ -25,6 +25,7 @@ const (
 	readline    = "github.com/nyaosorg/go-readline-ny"
 	sys         = "golang.org/x/sys"
 	term        = "golang.org/x/term"
+	xText       = "golang.org/x/text"
 	awsSDK      = "github.com/aws/aws-sdk-go-v2"
 	smithy      = "github.com/aws/smithy-go"
 	age         = "filippo.io/age"
@@ -66,7 +67,8 @@ var layers = []layer{
 		library: true, api: true, pure: true, tests: []string{"smtest", "coretest", "ranges", "sim/mvcc"}},
 	{name: "smtest", folders: []string{"core/sm/smtest"}, imports: []string{"ports", "core"},
 		library: true, api: true, isTestSupport: true, tests: []string{"core"}},
-	{name: "textfile", folders: []string{"internal/textfile", "internal/jsonbytes"}, library: true},
+	{name: "textfile", folders: []string{"internal/textfile", "internal/jsonbytes"}, modules: []string{xText},
+		library: true},
 	{name: "tuplecodec", folders: []string{"internal/tuplecodec"}, library: true, pure: true},
 	{name: "tableformat", folders: []string{"internal/tableformat"}, imports: []string{"ports"}, library: true},
 	{name: "retrylog", folders: []string{"internal/retrylog"}, library: true, api: true},

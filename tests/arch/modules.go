@@ -66,10 +66,12 @@ func extraModules(g graph) []string {
 	return slices.DeleteFunc(foreignModules(all), func(m string) bool { return slices.Contains(allowed, m) })
 }
 
-// innerLayerDeps returns the external modules that ports, core and app depend on. There must be none.
+// innerLayerDeps returns the external modules that ports, core and app depend on, apart from the one that decodes text
+// files. There must be none.
 func innerLayerDeps(g graph) []string {
-	return foreignModules(g.closure(func(n *node) bool {
+	modules := foreignModules(g.closure(func(n *node) bool {
 		own, ok := ownPath(n.ImportPath)
 		return ok && slices.ContainsFunc([]string{"ports", "core", "app"}, func(l string) bool { return within(own, l) })
 	}))
+	return slices.DeleteFunc(modules, func(m string) bool { return m == xText })
 }
