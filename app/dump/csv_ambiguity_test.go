@@ -62,17 +62,19 @@ func TestOrdinaryFilesLoadWithoutAWarning(t *testing.T) {
 	})
 }
 
+func verbatim(opts CSVOptions) CSVOptions {
+	opts.Verbatim = true
+	return opts
+}
+
+func withCommas(opts CSVOptions) CSVOptions {
+	opts.Separator = ','
+	return opts
+}
+
 func TestAmbiguousLineFailsUntilTheNamedOptionDecides(t *testing.T) {
 	noHeader, mysql, postgres := headerless(DialectDefault), headerless(DialectMySQL), headerless(DialectPostgreSQL)
-	verbatim := func(opts CSVOptions) CSVOptions {
-		opts.Verbatim = true
-		return opts
-	}
 	asCSV, asNone := CSVOptions{Dialect: DialectCSV}, CSVOptions{Dialect: DialectNone}
-	withCommas := func(opts CSVOptions) CSVOptions {
-		opts.Separator = ','
-		return opts
-	}
 	one, two := data{"a": "1"}, data{"a": "1", "b": "2"}
 	for _, c := range []struct {
 		text, message string
