@@ -71,6 +71,7 @@ var layers = []layer{
 		library: true},
 	{name: "tuplecodec", folders: []string{"internal/tuplecodec"}, library: true, pure: true},
 	{name: "tableformat", folders: []string{"internal/tableformat"}, imports: []string{"ports"}, library: true},
+	{name: "barriers", folders: []string{"internal/barriers"}, imports: []string{"ports"}, library: true},
 	{name: "retrylog", folders: []string{"internal/retrylog"}, library: true, api: true},
 	{name: "diskspace", folders: []string{"internal/diskspace"}, library: true},
 	{name: "tempfile", folders: []string{"internal/tempfile"}, library: true},
@@ -79,6 +80,7 @@ var layers = []layer{
 	{name: "app", folders: []string{"app"},
 		imports: []string{
 			"ports", "core", "textfile", "tuplecodec", "retrylog", "safelog", "diskspace", "tempfile", "errscope",
+			"barriers",
 		},
 		library: true, api: true},
 	{name: "table", folders: []string{"app/table"}, imports: []string{"ports", "app", "errscope", "tableformat"},
