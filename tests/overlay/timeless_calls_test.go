@@ -118,11 +118,15 @@ func (r receiver) calls() (methods []string) {
 	return methods
 }
 
-// searchCall searches a process that opens its client, makes one call and closes the client. It reports whether the
-// client has accepted the call.
+// searchCall searches a process that opens its client, makes one call and closes the client, beside a reader of another
+// key. It reports whether the client has accepted the call.
 func searchCall(t *testing.T, r receiver, method string) (accepted bool) {
 	cfg := sim.Config{RawKeys: r.raw}
-	simtest.Exhaust(t, cfg, thoroughSearch, func(w *simtest.World, _ *app.Client) {
+	simtest.Exhaust(t, cfg, thoroughSearch, func(w *simtest.World, other *app.Client) {
+		w.Go("reader", func(ctx context.Context) error {
+			_, _ = other.Raw().Get(ctx, []byte("z"))
+			return nil
+		})
 		w.Process("caller", func(ctx context.Context, _ *app.Client) error {
 			db := w.Client("fast", app.FastCommits())
 			value, finish := r.open(ctx, w, db)
