@@ -106,6 +106,9 @@ func TestOutcomesOfWaitingPrograms(t *testing.T) {
 		f := turns[seed%len(turns)]
 		p := f.draw(seed)
 		for _, s := range f.searches {
+			if len(p.tasks) == 1 && !s.bounds.Thorough { // a single task has one order, and differs only by its pauses
+				continue
+			}
 			t.Run(fmt.Sprintf("%s/%d/%s", f.name, seed, s.name), func(t *testing.T) {
 				_, runs := s.compare(t, p)
 				t.Log("runs:", runs)

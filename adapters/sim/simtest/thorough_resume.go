@@ -29,7 +29,8 @@ func (p *plan) searchSource() sim.Chooser {
 }
 
 // attemptInOrder makes a run. Now and then the Go runtime hides the order in which goroutines were started (see
-// startedInOrder). A search of all orders would fail as incomplete, so it makes no decision after that, and tries again.
+// startedInOrder). A search of all orders would fail as incomplete, so it makes no decision after that, and tries
+// again.
 func (s *session) attemptInOrder(p plan) *Result {
 	s.t.Helper()
 	if p.steps && p.exhaustive != nil {
