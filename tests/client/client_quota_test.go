@@ -110,7 +110,7 @@ func TestThrottledCommitSendsNoPrewrite(t *testing.T) {
 // runWithQuota runs a scenario under each of PD's quota rules, with a client of the resource group "shop".
 func runWithQuota(t *testing.T, rate float64, test func(*simtest.World, *tikvx.Client)) {
 	for _, rule := range []sim.QuotaRule{sim.QuotaEven, sim.QuotaByRequests, sim.QuotaByDemand} {
-		cfg := sim.Config{Epoch: simtest.Epoch, Quotas: rule, StoreTimes: rule != sim.QuotaEven}
+		cfg := sim.Config{Quotas: rule, StoreTimes: rule != sim.QuotaEven}
 		run(t, cfg, func(w *simtest.World, _ *tikvx.Client) {
 			setShopQuota(w, rate)
 			test(w, w.Client("shop", tikvx.WithResourceGroup("shop"), app.FastCommits()))

@@ -6,13 +6,11 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx"
-	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 )
 
@@ -21,13 +19,6 @@ var (
 	// primaryApart puts the primary key of loseConflict into a region of its own.
 	primaryApart = [][]byte{[]byte("b")}
 )
-
-// runAtEpoch is like [run] on a cluster whose clock starts at [simtest.Epoch], as that of package time does.
-func runAtEpoch(t *testing.T, cfg sim.Config, test simtest.Test) {
-	t.Helper()
-	cfg.Epoch = simtest.Epoch
-	runSeed(t, cfg, 1, test)
-}
 
 // putKey writes one key and returns the commit timestamp.
 func putKey(w *simtest.World, db *tikvx.Client, key, value string) tikvx.Timestamp {

@@ -193,7 +193,7 @@ func TestEndlessLoopsWarnDespiteADistantDeadline(t *testing.T) {
 
 // The first, short try of a step ends before the reply.
 func TestServeGCAdvancesBesideASlowStore(t *testing.T) {
-	run(t, sim.Config{Epoch: simtest.Epoch}, func(w *simtest.World, db *app.Client) {
+	run(t, sim.Config{}, func(w *simtest.World, db *app.Client) {
 		w.Intercept(ports.VerbScanLock, func(x *sim.Exchange) { x.Delay(25 * time.Second) })
 		ctx, stop := context.WithCancel(w.Context())
 		defer stop()
@@ -210,7 +210,7 @@ func testEndlessLoops(t *testing.T, withEnd func(context.Context) (context.Conte
 	const outage = 7 * time.Minute
 	for name, loop := range endlessLoops(t) {
 		t.Run(name, func(t *testing.T) {
-			run(t, sim.Config{Epoch: simtest.Epoch}, func(w *simtest.World, _ *app.Client) {
+			run(t, sim.Config{}, func(w *simtest.World, _ *app.Client) {
 				var log timedLog
 				logger := slog.New(slog.NewTextHandler(&log, nil))
 				db := w.Client("service", app.WithLogger(logger))

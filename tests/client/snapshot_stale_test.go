@@ -131,7 +131,7 @@ func readAtStaleTimestamp(w *simtest.World, db *app.Client) time.Duration {
 func TestIsolatedStoreDoesNotStopTheStaleTimestamp(t *testing.T) {
 	t.Parallel()
 	for _, zone := range []string{"", "c"} {
-		run(t, sim.Config{Epoch: simtest.Epoch}, func(w *simtest.World, operator *app.Client) {
+		run(t, sim.Config{}, func(w *simtest.World, operator *app.Client) {
 			labelZones(w, "a", "b", "c")
 			var log bytes.Buffer
 			db := w.Client("reader", app.WithZone(zone), app.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
@@ -156,7 +156,7 @@ func TestIsolatedStoreDoesNotStopTheStaleTimestamp(t *testing.T) {
 // commits in regions of which they have no replica, so the read must not be sent as a stale read.
 func TestTimestampAheadOfALaggingStoreIsReadWithTheLeader(t *testing.T) {
 	t.Parallel()
-	run(t, sim.Config{Epoch: simtest.Epoch}, func(w *simtest.World, db *app.Client) {
+	run(t, sim.Config{}, func(w *simtest.World, db *app.Client) {
 		w.NoErr(put(w.Context(), db, "key", "value"))
 		time.Sleep(time.Minute)
 		readAtStaleTimestamp(w, db)
@@ -185,7 +185,7 @@ func (r *staleRequests) Submitted(a *sim.Attempt) {
 
 func TestLeftoverLockThatStopsTheStaleTimestampIsLogged(t *testing.T) {
 	t.Parallel()
-	run(t, sim.Config{Epoch: simtest.Epoch}, func(w *simtest.World, _ *app.Client) {
+	run(t, sim.Config{}, func(w *simtest.World, _ *app.Client) {
 		var log bytes.Buffer
 		db := w.Client("reader", app.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
 		w.NoErr(put(w.Context(), db, "key", "value"))
@@ -211,7 +211,7 @@ func TestLeftoverLockThatStopsTheStaleTimestampIsLogged(t *testing.T) {
 func TestStaleTimestampUsesCachedStoresWhilePDIsDown(t *testing.T) {
 	t.Parallel()
 	for _, away := range []func(*sim.World, time.Duration){(*sim.World).SilencePD, (*sim.World).RestartPD} {
-		run(t, sim.Config{Epoch: simtest.Epoch}, func(w *simtest.World, db *app.Client) {
+		run(t, sim.Config{}, func(w *simtest.World, db *app.Client) {
 			w.NoErr(put(w.Context(), db, "key", "value"))
 			time.Sleep(time.Minute)
 			unrouted := w.Client("without regions")

@@ -36,7 +36,7 @@ func watchError(w *simtest.World, db *tikvx.Client, after tikvx.Timestamp, opts 
 
 func TestWatchRefusesStoresThatItWouldCrash(t *testing.T) {
 	t.Parallel()
-	runAtEpoch(t, sim.Config{TiKV85: true}, func(w *simtest.World, db *tikvx.Client) {
+	runSeed(t, sim.Config{TiKV85: true}, 1, func(w *simtest.World, db *tikvx.Client) {
 		w.Do(func(s *sim.World) { s.SetStoreVersion(3, "8.5.3") })
 		after := freshTS(w, db)
 		require.ErrorIs(w, watchError(w, db, after), tikvx.ErrUnsupported)
@@ -51,7 +51,7 @@ func TestWatchRefusesStoresThatItWouldCrash(t *testing.T) {
 
 func TestWatchEndsWhenItsStoreGoesBack(t *testing.T) {
 	t.Parallel()
-	runAtEpoch(t, sim.Config{TiKV85: true}, func(w *simtest.World, db *tikvx.Client) {
+	runSeed(t, sim.Config{TiKV85: true}, 1, func(w *simtest.World, db *tikvx.Client) {
 		w.Do(func(s *sim.World) {
 			s.After(s.Now().Add(5*time.Second), func() {
 				setVersions(s, "8.5.3")
@@ -70,7 +70,7 @@ func TestWatchEndsWhenItsStoreGoesBack(t *testing.T) {
 func TestSimulatorReportsThePanicOfAnOldStore(t *testing.T) {
 	t.Parallel()
 	for version, want := range map[string]int{"8.5.3": 1, "8.5.4": 0} {
-		runAtEpoch(t, sim.Config{TiKV85: true, Splits: primaryApart}, func(w *simtest.World, plain *tikvx.Client) {
+		runSeed(t, sim.Config{TiKV85: true, Splits: primaryApart}, 1, func(w *simtest.World, plain *tikvx.Client) {
 			db, panics := w.Client("shop", app.FastCommits()), 0
 			startWatch(w, "watcher", jobRange)
 			time.Sleep(time.Second)
@@ -90,7 +90,7 @@ func TestSimulatorReportsThePanicOfAnOldStore(t *testing.T) {
 
 func TestWatchWithoutPreviousSurvivesDeleteRange(t *testing.T) {
 	t.Parallel()
-	runAtEpoch(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+	runSeed(t, sim.Config{}, 1, func(w *simtest.World, db *tikvx.Client) {
 		const files = 70
 		buffer, value := tikvx.WatchBuffer(64<<10), strings.Repeat("x", 1<<10)
 		var after tikvx.Timestamp
@@ -117,7 +117,7 @@ func TestWatchWithoutPreviousSurvivesDeleteRange(t *testing.T) {
 
 func TestLongPollOfAQuietRangeOutlivesGC(t *testing.T) {
 	t.Parallel()
-	runAtEpoch(t, sim.Config{GCLife: time.Minute}, func(w *simtest.World, db *tikvx.Client) {
+	runSeed(t, sim.Config{GCLife: time.Minute}, 1, func(w *simtest.World, db *tikvx.Client) {
 		first := freshTS(w, db)
 		after := first
 		for range 8 {
@@ -150,7 +150,7 @@ func TestLongPollOfAQuietRangeOutlivesGC(t *testing.T) {
 
 func TestBackgroundWatchEndsWithTheContextOfItsRun(t *testing.T) {
 	t.Parallel()
-	runAtEpoch(t, sim.Config{}, func(w *simtest.World, _ *tikvx.Client) {
+	runSeed(t, sim.Config{}, 1, func(w *simtest.World, _ *tikvx.Client) {
 		startWatch(w, "watcher", jobRange)
 		time.Sleep(2 * time.Second)
 	})
@@ -163,7 +163,7 @@ func (ignoredEvents) Post(ports.Event) {}
 // The client has cached a safe point, and client-go's GC publishes none.
 func TestWatchNoticesTheGCOfClientGo(t *testing.T) {
 	t.Parallel()
-	runAtEpoch(t, sim.Config{NoGCStates: true}, func(w *simtest.World, db *tikvx.Client) {
+	runSeed(t, sim.Config{NoGCStates: true}, 1, func(w *simtest.World, db *tikvx.Client) {
 		after := putKey(w, db, "job/1", "v")
 		_, err := db.SnapshotAt(after).Get(w.Context(), []byte("job/1"))
 		w.NoErr(err)
@@ -181,7 +181,7 @@ func TestWatchNoticesTheGCOfClientGo(t *testing.T) {
 
 func TestFeedOfACrashedStoreIsNotLoggedAsATimeout(t *testing.T) {
 	t.Parallel()
-	runAtEpoch(t, sim.Config{}, func(w *simtest.World, _ *tikvx.Client) {
+	runSeed(t, sim.Config{}, 1, func(w *simtest.World, _ *tikvx.Client) {
 		var log bytes.Buffer
 		db := w.Client("watcher", tikvx.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
 		w.Go("crash", func(context.Context) error {

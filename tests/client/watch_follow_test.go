@@ -60,7 +60,7 @@ func TestFollowStartsWithASnapshotInPagesWithinItsBuffer(t *testing.T) {
 	t.Parallel()
 	const buffer = 4 << 10
 	for _, pairs := range []int{0, 4, 100} {
-		runAtEpoch(t, sim.Config{Splits: [][]byte{[]byte("job/5")}}, func(w *simtest.World, db *tikvx.Client) {
+		runSeed(t, sim.Config{Splits: [][]byte{[]byte("job/5")}}, 1, func(w *simtest.World, db *tikvx.Client) {
 			fillJobs(w, db, pairs, "a")
 			var m mirror
 			for batch, err := range db.Follow(w.Context(), jobRange, 0, tikvx.WatchBuffer(buffer)) {
@@ -80,7 +80,7 @@ func TestFollowStartsWithASnapshotInPagesWithinItsBuffer(t *testing.T) {
 
 func TestFollowResumesWithoutASnapshot(t *testing.T) {
 	t.Parallel()
-	runAtEpoch(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+	runSeed(t, sim.Config{}, 1, func(w *simtest.World, db *tikvx.Client) {
 		after := putKey(w, db, "job/1", "v")
 		putKey(w, db, "job/2", "v")
 		for batch, err := range db.Follow(w.Context(), jobRange, after) {
@@ -99,7 +99,7 @@ func TestFollowResumesWithoutASnapshot(t *testing.T) {
 
 func TestFollowBacksOffIfEachCommitIsTooLarge(t *testing.T) {
 	t.Parallel()
-	runAtEpoch(t, sim.Config{}, func(w *simtest.World, writer *tikvx.Client) {
+	runSeed(t, sim.Config{}, 1, func(w *simtest.World, writer *tikvx.Client) {
 		db, o := observedClient(w, "follower")
 		var m mirror
 		began := time.Now()
@@ -125,7 +125,7 @@ func TestFollowSurvivesGCAndOutagesDuringItsSnapshot(t *testing.T) {
 		gcLife time.Duration
 		resets int
 	}{"outage": {0, 1}, "outage and GC": {time.Minute, 2}} {
-		runAtEpoch(t, sim.Config{GCLife: c.gcLife}, func(w *simtest.World, writer *tikvx.Client) {
+		runSeed(t, sim.Config{GCLife: c.gcLife}, 1, func(w *simtest.World, writer *tikvx.Client) {
 			fillJobs(w, writer, 50, "a")
 			db, o := observedClient(w, "follower")
 			var m mirror
@@ -154,7 +154,7 @@ func TestFollowSurvivesGCAndOutagesDuringItsSnapshot(t *testing.T) {
 
 func TestFollowReportsASnapshotThatItsLoopNeverFinishes(t *testing.T) {
 	t.Parallel()
-	runAtEpoch(t, sim.Config{GCLife: time.Minute}, func(w *simtest.World, writer *tikvx.Client) {
+	runSeed(t, sim.Config{GCLife: time.Minute}, 1, func(w *simtest.World, writer *tikvx.Client) {
 		fillJobs(w, writer, 50, "a")
 		db, o := observedClient(w, "follower")
 		began := time.Now()
@@ -173,7 +173,7 @@ func TestFollowReportsASnapshotThatItsLoopNeverFinishes(t *testing.T) {
 
 func TestFollowEndsWithItsContextDuringABackoff(t *testing.T) {
 	t.Parallel()
-	runAtEpoch(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+	runSeed(t, sim.Config{}, 1, func(w *simtest.World, db *tikvx.Client) {
 		ctx, cancel := context.WithTimeout(w.Context(), time.Minute)
 		defer cancel()
 		began := time.Now()

@@ -21,7 +21,7 @@ const watchSlack = 10 * time.Second
 func TestPessimisticLockBesideAStaleLockDoesNotStallAWatch(t *testing.T) {
 	t.Parallel()
 	for _, interval := range []time.Duration{time.Second, 30 * time.Second} {
-		runAtEpoch(t, sim.Config{Splits: primaryApart, FeedInterval: interval}, func(w *simtest.World, _ *tikvx.Client) {
+		runSeed(t, sim.Config{Splits: primaryApart, FeedInterval: interval}, 1, func(w *simtest.World, _ *tikvx.Client) {
 			db, o := w.Client("shop", app.FastCommits()), startWatch(w, "watcher", jobRange)
 			worker, err := db.Begin(w.Context(), tikvx.Pessimistic())
 			w.NoErr(err)
@@ -44,7 +44,7 @@ func TestPessimisticLockBesideAStaleLockDoesNotStallAWatch(t *testing.T) {
 func TestWatchIsPromptAgainAfterAStaleLock(t *testing.T) {
 	t.Parallel()
 	for _, r := range []tikvx.KeyRange{jobRange, tikvx.SingleKey([]byte("job/1"))} {
-		runAtEpoch(t, sim.Config{Splits: primaryApart}, func(w *simtest.World, _ *tikvx.Client) {
+		runSeed(t, sim.Config{Splits: primaryApart}, 1, func(w *simtest.World, _ *tikvx.Client) {
 			db, o := w.Client("shop", app.FastCommits()), startWatch(w, "watcher", r)
 			startWatch(w, "other", tikvx.PrefixRange([]byte("mail/")))
 			time.Sleep(5 * time.Second)
@@ -64,7 +64,7 @@ func TestWatchIsPromptAgainAfterAStaleLock(t *testing.T) {
 
 func TestWatchAdvancesBesideKeysThatBeginWithR(t *testing.T) {
 	t.Parallel()
-	runAtEpoch(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+	runSeed(t, sim.Config{}, 1, func(w *simtest.World, db *tikvx.Client) {
 		o, writer := startWatch(w, "watcher", jobRange), w.Client("writer")
 		go func() {
 			for w.Context().Err() == nil {
@@ -89,7 +89,7 @@ func TestWatchAdvancesBesideKeysThatBeginWithR(t *testing.T) {
 func TestLongIntervalIsNoReasonToScan(t *testing.T) {
 	t.Parallel()
 	for _, interval := range []time.Duration{5 * time.Second, 40 * time.Second} {
-		runAtEpoch(t, sim.Config{FeedInterval: interval}, func(w *simtest.World, db *tikvx.Client) {
+		runSeed(t, sim.Config{FeedInterval: interval}, 1, func(w *simtest.World, db *tikvx.Client) {
 			o := startWatch(w, "watcher", jobRange)
 			for range 8 {
 				require.LessOrEqual(w, o.delay(w, db, "job/1"), interval+time.Second)
@@ -103,7 +103,7 @@ func TestLongIntervalIsNoReasonToScan(t *testing.T) {
 
 func TestWatchDoesNotReadALiveTransactionAgainAndAgain(t *testing.T) {
 	t.Parallel()
-	runAtEpoch(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+	runSeed(t, sim.Config{}, 1, func(w *simtest.World, db *tikvx.Client) {
 		const keys = 2500
 		o := startWatch(w, "watcher", jobRange)
 		tx, err := db.Begin(w.Context(), tikvx.Pipelined())
@@ -145,7 +145,7 @@ func TestStalledWatchNamesTheServerThatIsAtFault(t *testing.T) {
 		"a direct connection":      eachStore((*sim.World).Crash),
 		"a store that is too busy": eachStore((*sim.World).Overload),
 	} {
-		runAtEpoch(t, sim.Config{}, func(w *simtest.World, _ *tikvx.Client) {
+		runSeed(t, sim.Config{}, 1, func(w *simtest.World, _ *tikvx.Client) {
 			o := startWatch(w, "watcher", jobRange)
 			time.Sleep(5 * time.Second)
 			w.Do(fault)
@@ -162,7 +162,7 @@ func TestStalledWatchNamesTheServerThatIsAtFault(t *testing.T) {
 // TiKV forwards no change feed, as the manual says.
 func TestWatchWaitsForALeaderThatOnlyForwardingReaches(t *testing.T) {
 	t.Parallel()
-	runAtEpoch(t, sim.Config{}, func(w *simtest.World, _ *tikvx.Client) {
+	runSeed(t, sim.Config{}, 1, func(w *simtest.World, _ *tikvx.Client) {
 		db, o := observedClient(w, "shop", tikvx.WithForwarding())
 		seen := new(lastRequest)
 		w.Do(func(s *sim.World) { s.Watch(seen) })

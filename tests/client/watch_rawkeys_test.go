@@ -60,7 +60,7 @@ func TestRawKeyBehindLongValuesIsFound(t *testing.T) {
 	}
 	for name, job := range jobs {
 		t.Run(name, func(t *testing.T) {
-			runAtEpoch(t, sim.Config{LongValuesInRawScans: true}, func(w *simtest.World, db *tikvx.Client) {
+			runSeed(t, sim.Config{LongValuesInRawScans: true}, 1, func(w *simtest.World, db *tikvx.Client) {
 				putLongValues(w, db, 16, "config", "job")
 				raw := w.Client("raw").Raw()
 				w.NoErr(raw.Put(w.Context(), b("leader"), b("a")))
@@ -79,7 +79,7 @@ func TestLongValuesAreNotTakenForRawKeys(t *testing.T) {
 	ones := strings.Repeat("\xff", 9)
 	for _, split := range []string{"s", "t", "t\x00", "u", "u\xff", "v", ones} {
 		t.Run(fmt.Sprintf("%q", split), func(t *testing.T) {
-			runAtEpoch(t, sim.Config{LongValuesInRawScans: true}, func(w *simtest.World, db *tikvx.Client) {
+			runSeed(t, sim.Config{LongValuesInRawScans: true}, 1, func(w *simtest.World, db *tikvx.Client) {
 				putLongValues(w, db, 17, "t", "u"+ones, "\xff", ones)
 				scans := splitAfterFirstPage(w, "watcher", split)
 				o := startWatch(w, "watcher", tikvx.KeyRange{Start: b("s")})
@@ -131,7 +131,7 @@ func TestLongValuesHardlyDelayALargeWatch(t *testing.T) {
 
 func TestLongPollsSampleLittleAndLeaveAWatchItsPages(t *testing.T) {
 	t.Parallel()
-	runAtEpoch(t, sim.Config{LongValuesInRawScans: true}, func(w *simtest.World, db *tikvx.Client) {
+	runSeed(t, sim.Config{LongValuesInRawScans: true}, 1, func(w *simtest.World, db *tikvx.Client) {
 		before := freshTS(w, db)
 		w.NoErr(db.Update(w.Context(), func(_ context.Context, tx *tikvx.Txn) error {
 			for n := range 400 {
