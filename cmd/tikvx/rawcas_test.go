@@ -63,6 +63,7 @@ func TestRawWritesAreAtomicByDefault(t *testing.T) {
 	for _, cmd := range []*cobra.Command{putCommand(&target{}), delCommand(&target{})} {
 		require.Equal(t, "true", cmd.Flag("atomic").DefValue, cmd.Name())
 	}
+	require.Equal(t, "true", loadCommand(&target{}).Flag("for-cas").DefValue)
 }
 
 func TestAtomicFlagSelectsAtomicMode(t *testing.T) {
