@@ -10,6 +10,7 @@ import (
 
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/app/dump"
 	"github.com/tikvx/tikvx/ports/porttest"
 )
 
@@ -53,8 +54,10 @@ func TestQuotedWordOfAScriptIsText(t *testing.T) {
 }
 
 func TestAdvisedBoundsAreNotTakenForTuples(t *testing.T) {
-	flags := formatRangeFlags(keyFlags{}, tikvx.KeyRange{Start: []byte("(1)"), End: []byte("r")})
-	require.Equal(t, "--key-format hex --from 283129 --to 72", flags)
+	const want = "--key-format hex --from 283129 --to 72"
+	r := tikvx.KeyRange{Start: []byte("(1)"), End: []byte("r")}
+	require.Equal(t, want, formatRangeFlags(keyFlags{}, r))
+	require.Contains(t, formerStateAdvice(keyFlags{}, &dump.LoadReport{Range: r}, ""), want)
 }
 
 func TestTupleWithoutItsFormatChangesNoOtherKeys(t *testing.T) {

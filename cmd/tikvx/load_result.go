@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"strings"
 
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/app/dump"
@@ -112,7 +111,7 @@ func formerStateAdvice(given keyFlags, r *dump.LoadReport, keyspace string) stri
 	var keys keyFlags
 	if given.isTuple() {
 		keys, bounds = given, " --key-format tuple"
-	} else if strings.ContainsFunc(string(r.Range.Start)+string(r.Range.End), isNotPlainASCII) {
+	} else if !isPlainText(r.Range.Start) || !isPlainText(r.Range.End) {
 		keys.format, bounds = string(asHex), " --key-format hex"
 	}
 	if len(r.Range.Start) > 0 {
@@ -125,9 +124,6 @@ func formerStateAdvice(given keyFlags, r *dump.LoadReport, keyspace string) stri
 		"that data from GC for a day, run tikvx barriers set before-replace-%[1]d --at %[1]d --ttl 24h%[3]s",
 		r.Former, bounds, scope)
 }
-
-// isNotPlainASCII reports whether a terminal may show c as something other than itself.
-func isNotPlainASCII(c rune) bool { return c < ' ' || c > '~' || c == '\\' }
 
 func describePlan(r *dump.LoadReport) string {
 	return fmt.Sprintf("add %d, change %d and delete %s", r.Plan.Add, r.Plan.Change, formatKeyCount(r.Plan.Delete, r.Raw))
