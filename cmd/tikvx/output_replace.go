@@ -94,3 +94,33 @@ func (f folderCalls) copyFile(path, partial string, isNew bool) error {
 	}
 	return fmt.Errorf("%w; the file is incomplete", err)
 }
+
+// overwriteFile gives the existing file at path a new content of the given size. It first appends the part that needs
+// more space, so that a full disk leaves the old content intact.
+func overwriteFile(path string, content io.ReaderAt, size int64) error {
+	file, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	oldSize, err := file.Seek(0, io.SeekEnd)
+	if err != nil {
+		return err
+	}
+	write := func(from, to int64) error {
+		_, err := io.Copy(io.NewOffsetWriter(file, from), io.NewSectionReader(content, from, to-from))
+		return cmp.Or(err, file.Sync())
+	}
+	overlap := min(oldSize, size)
+	err = write(overlap, size)
+	if err != nil && file.Truncate(oldSize) == nil {
+		return fmt.Errorf("%w; %s is unchanged", err, path)
+	}
+	if err == nil {
+		err = cmp.Or(file.Truncate(size), write(0, overlap), file.Close())
+	}
+	if err != nil {
+		return fmt.Errorf("%w; %s is incomplete", err, path)
+	}
+	return nil
+}
