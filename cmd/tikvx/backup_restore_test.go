@@ -143,6 +143,23 @@ func TestBackupExportAcceptsTheTimesOfMessages(t *testing.T) {
 	require.NotEmpty(t, listed)
 }
 
+// A printed time is less precise than a timestamp, so as a bound it can still lie in a gap.
+func TestBackupChangesNamesBoundsThatAvoidEachDefect(t *testing.T) {
+	t.Parallel()
+	const dir = "../../app/backup/testdata/version1"
+	_, _, stderr := call(t, "backup", "changes", dir)
+	advice := regexp.MustCompile(`(backup .* between).*; --until (\d+) or --since (\d+)`)
+	defects := advice.FindAllStringSubmatch(stderr, -1)
+	require.Len(t, defects, 2, stderr)
+	for _, defect := range defects {
+		for _, bound := range []string{"--until=" + defect[2], "--since=" + defect[3]} {
+			_, _, stderr := call(t, "backup", "changes", dir, bound)
+			require.Contains(t, stderr, "listed the changes")
+			require.NotContains(t, stderr, defect[1])
+		}
+	}
+}
+
 func TestBackupStatusWithMaxAgeChecksMoreThanTheAge(t *testing.T) {
 	now := time.UnixMilli(1_800_000_000_000)
 	ago := func(d time.Duration) tikvx.Timestamp { return tikvx.TimestampAt(now.Add(-d)) }
