@@ -16,7 +16,8 @@ var (
 	ErrFormat = errscope.New("invalid input")
 	// ErrIncomplete means that a dump has no last line: the dump failed, or the file was cut off.
 	ErrIncomplete = dumpfile.ErrIncomplete
-	// ErrChecksum means that the pairs of a dump do not match the count or the checksum in its last line.
+	// ErrChecksum means that the pairs of a dump do not match the count or the checksum in its last line, or that
+	// its first and last lines name different ranges.
 	ErrChecksum = dumpfile.ErrChecksum
 	// ErrAmbiguous means that the pairs of a line depend on which program wrote the file. The error's text names the
 	// cause, and the flag of "tikvx load" that decides. [LoadOptions] and [CSVOptions] have a field for each flag.

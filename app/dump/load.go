@@ -83,9 +83,9 @@ const (
 // It never scatters the last region of a wave, which can hold the keys after the range.
 //
 // If regions are larger than 4 MiB, as in a load above 4 GiB, up to 8 MiB for each of the Parallel batches wait in
-// private files in TempDir. That keeps the batches in different regions. The files take only a share of the free space,
-// so TempDir needs 256 MiB, and 40 MiB for each batch. With much less, the load can be several times slower, and Logger
-// gets a warning.
+// encrypted files in TempDir. That keeps the batches in different regions. The files take only a share of the free
+// space, so TempDir needs 256 MiB, and 40 MiB for each batch. With much less, the load can be several times slower, and
+// Logger gets a warning.
 func Load(ctx context.Context, db *app.Client, r io.Reader, opts LoadOptions) (LoadReport, error) {
 	runSize := cmp.Or(opts.runSize, dumpfile.DefaultRunSize)
 	l := loader{
