@@ -1,7 +1,8 @@
 package stored
 
 // The files of release b73a0d27, in the folder of that name: a dump of four feeds with their effects, and their GC
-// barriers. One feed is current, one has stopped among the existing pairs, one within a transaction, and one is retired.
+// barriers. One feed is current, one has stopped among the existing pairs, one within a transaction, and one is
+// retired.
 
 import (
 	"bytes"
@@ -35,7 +36,9 @@ func seenKey(name string) []byte { return []byte("track/seen " + name) }
 // record names such timestamps, so every release must find the same history.
 func (s source) label(second int, value string) {
 	s.at(second + 2)
-	defer s.Intercept(ports.VerbCommit, func(x *sim.Exchange) { x.Request.(*ports.CommitRequest).CommitTS = afterNewYear(second + 1) })()
+	defer s.Intercept(ports.VerbCommit, func(x *sim.Exchange) {
+		x.Request.(*ports.CommitRequest).CommitTS = afterNewYear(second + 1)
+	})()
 	tx, err := s.db.Begin(s.Context(), tikvx.StartAt(afterNewYear(second)), tikvx.TwoPhaseOnly())
 	s.NoErr(err)
 	for _, name := range "abcd" {
@@ -102,7 +105,8 @@ func TestStoredFeeds(t *testing.T) {
 
 		position := func(name string) (tikvx.Timestamp, error) { return feed.Position(ctx, s.now(), feedKey(name)) }
 		for name, within := range map[string][2]tikvx.Timestamp{
-			"existing": {0, 0}, "divided": {afterNewYear(21) - 1, afterNewYear(21) - 1}, "current": {afterNewYear(21), afterNewYear(40)},
+			"existing": {0, 0}, "divided": {afterNewYear(21) - 1, afterNewYear(21) - 1},
+			"current": {afterNewYear(21), afterNewYear(40)},
 		} {
 			at, err := position(name)
 			equal(t, "the position of "+name, err == nil && within[0] <= at && at <= within[1], true)
