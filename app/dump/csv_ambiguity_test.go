@@ -49,6 +49,8 @@ func TestOrdinaryFilesLoadWithoutAWarning(t *testing.T) {
 			{"\"a\",\"1\"\n", noHeader, one},
 			{"a,\"{\"\"n\"\":1,\"\"s\"\":\"\"x;\\ny\"\"}\"\n", noHeader, data{"a": `{"n":1,"s":"x;\ny"}`}},
 			{"a,x;y\nb,2", noHeader, data{"a": "x;y", "b": "2"}},
+			{"\"a\",\"x|y\"\n\"b\",\"p|q\"\n", noHeader, data{"a": "x|y", "b": "p|q"}},
+			{"a,\"x, y; z\"\r\n", noHeader, data{"a": "x, y; z"}},
 			{"a;1,5\rb;2\r", noHeader, data{"a": "1,5", "b": "2"}},
 			{"a\t1\n\\.", headerless(DialectPostgreSQL), one},
 			{"a\t\"1\"\nb\t2\n", headerless(DialectMySQL), data{"a": `"1"`, "b": "2"}},
@@ -107,6 +109,7 @@ func TestAmbiguousLineFailsUntilTheNamedOptionDecides(t *testing.T) {
 		{"a,\"1\"\n", "1: .* quotes .* --verbatim", withCommas(mysql), verbatim(withCommas(mysql)), data{"a": `"1"`}},
 		{"a\t1\r\n", "1: .* the CR .* --verbatim", mysql, verbatim(mysql), data{"a": "1\r"}},
 		{"a\t12345\nb\t123", "2: .* cut off", postgres, CSVOptions{}, nil},
+		{"a|x,\"y\"\n", "1: .* --separator", noHeader, CSVOptions{NoHeader: true, Separator: '|'}, data{"a": `x,"y"`}},
 		{"a|x,y\n", "1: .* --separator", noHeader, CSVOptions{NoHeader: true, Separator: '|'}, data{"a": "x,y"}},
 		{
 			"a;1,5\nb;2,5\n", "1: .* --separator",

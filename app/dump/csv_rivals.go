@@ -87,13 +87,21 @@ type csvRivals struct {
 	fitting []csvRival
 	// endsWithCR is set for a text whose lines end with CR alone.
 	endsWithCR bool
-	// letters is the number of letters and digits at the end of the text so far.
-	letters int
+	// isSyntax marks the bytes that have a meaning in one of the syntaxes.
+	isSyntax [256]bool
+	// plain counts the bytes since the last of those, other than white space, up to settledAfter.
+	plain int
 }
+
+// settledAfter is the number of plain bytes after which an escape is over, so that further ones change no state.
+const settledAfter = 2
 
 // newCSVRivals returns all syntaxes with the given separators, for a text that begins with head.
 func newCSVRivals(separators, head string) *csvRivals {
 	r := &csvRivals{endsWithCR: !strings.Contains(head, "\n")}
+	for _, c := range []byte(separators + "\"\\\r\n") {
+		r.isSyntax[c] = true
+	}
 	for _, c := range []byte(separators) {
 		r.fitting = append(r.fitting,
 			csvRival{separator: c},                              // psql -A, sqlite3, cut
@@ -107,12 +115,17 @@ func newCSVRivals(separators, head string) *csvRivals {
 
 // read drops the syntaxes that the next byte rules out.
 func (r *csvRivals) read(c byte) {
-	r.letters++
-	if lower := c | 0x20; (lower < 'a' || lower > 'z') && (c < '0' || c > '9') {
-		r.letters = 0
+	if r.isSyntax[c] || r.plain < settledAfter {
+		r.step(c)
 	}
-	if r.letters > 2 {
-		return // an escape is over, and so the byte changes no state
+}
+
+// step passes a byte to each syntax. It is separate so that read, which runs for each byte of a file, can be inlined.
+func (r *csvRivals) step(c byte) {
+	if r.isSyntax[c] {
+		r.plain = 0
+	} else if c > ' ' {
+		r.plain++
 	}
 	if c == '\r' && r.endsWithCR {
 		c = '\n'
