@@ -67,8 +67,8 @@ var layers = []layer{
 		library: true, api: true, pure: true, tests: []string{"smtest", "coretest", "ranges", "sim/mvcc"}},
 	{name: "smtest", folders: []string{"core/sm/smtest"}, imports: []string{"ports", "core"},
 		library: true, api: true, isTestSupport: true, tests: []string{"core"}},
-	{name: "textfile", folders: []string{"internal/textfile", "internal/jsonbytes"}, modules: []string{xText},
-		library: true},
+	{name: "textfile", folders: []string{"internal/textfile"}, modules: []string{xText}, library: true},
+	{name: "jsonbytes", folders: []string{"internal/jsonbytes"}, library: true},
 	{name: "tuplecodec", folders: []string{"internal/tuplecodec"}, library: true, pure: true},
 	{name: "tableformat", folders: []string{"internal/tableformat"}, imports: []string{"ports"}, library: true},
 	{name: "barriers", folders: []string{"internal/barriers"}, imports: []string{"ports"}, library: true},
@@ -80,7 +80,7 @@ var layers = []layer{
 	{name: "app", folders: []string{"app"},
 		imports: []string{
 			"ports", "core", "textfile", "tuplecodec", "retrylog", "safelog", "diskspace", "tempfile", "errscope",
-			"barriers",
+			"barriers", "jsonbytes",
 		},
 		library: true, api: true},
 	{name: "table", folders: []string{"app/table"}, imports: []string{"ports", "app", "errscope", "tableformat"},
@@ -176,7 +176,7 @@ var layers = []layer{
 var belowRoot = []string{
 	"ports", "core", "app", "query", "clock", "dial", "wire", "grpc", "pd", "prometheus", "otel", "debug",
 	"sim", "sim with client", "sim/serve", "sim/control", "sim/view", "textfile", "tuplecodec", "safelog", "table",
-	"tableformat",
+	"tableformat", "jsonbytes",
 }
 
 // simParts lists the layers that make up the simulated cluster.

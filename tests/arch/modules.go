@@ -66,12 +66,17 @@ func extraModules(g graph) []string {
 	return slices.DeleteFunc(foreignModules(all), func(m string) bool { return slices.Contains(allowed, m) })
 }
 
-// innerLayerDeps returns the external modules that ports, core and app depend on, apart from the one that decodes text
-// files. There must be none.
+// innerLayerDeps returns the external modules that ports, core and app depend on. There must be none. The imports of
+// x/text in internal/textfile do not count.
 func innerLayerDeps(g graph) []string {
-	modules := foreignModules(g.closure(func(n *node) bool {
+	if n := g[module+"/internal/textfile"]; n != nil {
+		textfile := *n
+		textfile.Imports = slices.DeleteFunc(slices.Clone(n.Imports), func(path string) bool { return within(path, xText) })
+		g = maps.Clone(g)
+		g[n.ImportPath] = &textfile
+	}
+	return foreignModules(g.closure(func(n *node) bool {
 		own, ok := ownPath(n.ImportPath)
 		return ok && slices.ContainsFunc([]string{"ports", "core", "app"}, func(l string) bool { return within(own, l) })
 	}))
-	return slices.DeleteFunc(modules, func(m string) bool { return m == xText })
 }

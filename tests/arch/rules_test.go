@@ -176,6 +176,19 @@ func TestExtraModulesAreFound(t *testing.T) {
 	require.Equal(t, []string{"golang.org/x/extra"}, innerLayerDeps(buildGraph(edges)))
 }
 
+func TestOnlyTextfileMayBringXText(t *testing.T) {
+	const textfile, unicode = module + "/internal/textfile", xText + "/encoding/unicode"
+	edges := map[string][]string{
+		module + "/app@" + module: {textfile},
+		textfile + "@" + module:   {unicode},
+		unicode + "@" + xText:     nil,
+	}
+	require.Empty(t, innerLayerDeps(buildGraph(edges)))
+
+	edges[module+"/app@"+module] = []string{textfile, unicode}
+	require.Equal(t, []string{xText}, innerLayerDeps(buildGraph(edges)))
+}
+
 func TestExceptionCoversOnlyItsFileAndPhrase(t *testing.T) {
 	at := func(file, text string) violation { return violation{token.Position{Filename: file, Line: 1}, text} }
 	mine, other := exception{"a.go", "variable x", ""}, exception{"b.go", "variable x", ""}
