@@ -94,6 +94,23 @@ func TestLookupsShareOneRequest(t *testing.T) {
 	}
 }
 
+// The timer of the first response serves all later ones. Once it has fired, in whichever state, the next response arms
+// a new one.
+func TestLookupsShareOneRefreshTimer(t *testing.T) {
+	cache, r := newCache()
+	r.Play("start\nsafepoint #1 42")
+	for _, request := range []int{3, 4} {
+		r.Play(fmt.Sprintf("ask a\nsafepoint #%d 42", request))
+		require.Len(t, r.Effects, 1, "only the response to the lookup")
+	}
+	r.Play("timer #2")
+	require.Equal(t, "gc.SafePoint asking", cache.String())
+	r.Play("safepoint #5 42\nask a\ntimer #6")
+	require.Empty(t, r.Effects)
+	r.Play("safepoint #7 42\ntimer #8")
+	require.Equal(t, "gc.SafePoint asking", cache.String())
+}
+
 // If PD implements no safe points, timestamps are no longer checked.
 func TestPDWithoutSafePointsDisablesChecks(t *testing.T) {
 	cache, r := newCache()
