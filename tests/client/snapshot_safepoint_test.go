@@ -110,14 +110,7 @@ func TestOldCommitFailsRightAfterARoundWithoutNotice(t *testing.T) {
 				db, err := embed.Client(wall, "old", app.FastCommits())
 				require.NoError(t, err)
 				defer func() { require.NoError(t, db.Close(t.Context())) }()
-				require.NoError(t, put(t.Context(), db, "k", "old"))
-				tx, err := db.Begin(t.Context())
-				require.NoError(t, err)
-				require.NoError(t, errorOf(tx.Get(t.Context(), b("k"))))
-				require.NoError(t, tx.Put(b("k"), b("late")))
-				require.NoError(t, other.Update(t.Context(), func(_ context.Context, tx *app.Txn) error {
-					return tx.Delete(b("k"))
-				}))
+				tx := beginBeforeADeletion(t, db, other)
 				time.Sleep(10*time.Minute + 7*time.Second)
 				wall.Do(func(w *sim.World) {
 					w.Intercept(ports.VerbPrewrite, func(x *sim.Exchange) { holdFor(w, x, 2*time.Second, x.Release) })
@@ -139,6 +132,45 @@ func TestOldCommitFailsRightAfterARoundWithoutNotice(t *testing.T) {
 			})
 		}
 	}
+}
+
+// The transaction is just under five minutes old when its commit begins, and GC passes it while its prewrite is in
+// flight. The short deadline would let the cached safe point cover a one-phase commit.
+func TestCommitThatGrowsOldFailsAfterARoundWithoutNotice(t *testing.T) {
+	t.Parallel()
+	for _, cfg := range []sim.Config{{}, pdWithoutGCStates} {
+		runOnWall(t, cfg, func(t *testing.T, wall *sim.Wall, other *app.Client) {
+			db, err := embed.Client(wall, "old", app.FastCommits())
+			require.NoError(t, err)
+			defer func() { require.NoError(t, db.Close(t.Context())) }()
+			time.Sleep(10 * time.Second) // the commit begins soon after a refresh
+			tx := beginBeforeADeletion(t, db, other)
+			time.Sleep(5*time.Minute - 2*time.Second)
+			wall.Do(func(w *sim.World) {
+				w.Intercept(ports.VerbPrewrite, func(x *sim.Exchange) { holdFor(w, x, 4*time.Second, x.Release) })
+			})
+			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+			defer cancel()
+			result := make(chan error)
+			go func() { result <- errorOf(tx.Commit(ctx)) }()
+			time.Sleep(3 * time.Second)
+			collectWithoutNotice(t, wall, other, cfg, 5*time.Minute)
+			require.ErrorIs(t, <-result, app.ErrTooOld)
+			require.ErrorIs(t, errorOf(other.Get(ctx, b("k"))), app.ErrNotFound)
+		})
+	}
+}
+
+// beginBeforeADeletion returns a transaction of db that has read and written a key, which other has then deleted.
+func beginBeforeADeletion(t *testing.T, db, other *app.Client) *app.Txn {
+	ctx := t.Context()
+	require.NoError(t, put(ctx, db, "k", "old"))
+	tx, err := db.Begin(ctx)
+	require.NoError(t, err)
+	require.NoError(t, errorOf(tx.Get(ctx, b("k"))))
+	require.NoError(t, tx.Put(b("k"), b("late")))
+	require.NoError(t, other.Update(ctx, func(_ context.Context, tx *app.Txn) error { return tx.Delete(b("k")) }))
+	return tx
 }
 
 func TestOnlyOldReadsAskPDAndNotBesideACollectorThatGivesNotice(t *testing.T) {
