@@ -2,14 +2,14 @@ package main
 
 import (
 	"context"
+	"encoding/binary"
 	"fmt"
 	"strings"
 	"sync"
 	"testing"
+	"unicode/utf16"
 
 	"github.com/stretchr/testify/require"
-	"golang.org/x/text/encoding"
-	"golang.org/x/text/encoding/unicode"
 	"pgregory.net/rapid"
 
 	"github.com/tikvx/tikvx/adapters/sim"
@@ -149,27 +149,31 @@ func TestUnambiguousQuotesKeepTheirMeaning(t *testing.T) {
 func TestScriptsAsWindowsSavesThem(t *testing.T) {
 	const script = "# Grüße\nput a 'zwölf €'\n\nput (\"b\", 1) \"😀\\r\\n\" \nput c ü\nscan\nrollback\n"
 	const want = "(\"b\", 1)\t😀\\r\\n\na\tzwölf €\nc\tü\n"
-	encode := func(e encoding.Encoding, text string) string {
-		saved, err := e.NewEncoder().String(text)
-		require.NoError(t, err)
-		return saved
+	inUTF16 := func(order binary.AppendByteOrder) func(string) string {
+		return func(text string) string {
+			var saved []byte
+			for _, unit := range utf16.Encode([]rune("\ufeff" + text)) {
+				saved = order.AppendUint16(saved, unit)
+			}
+			return string(saved)
+		}
 	}
 	u := cli{t: t, pd: cluster(t, sim.Config{})}
-	utf16LE := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM)
-	for _, e := range []encoding.Encoding{
-		unicode.UTF8, unicode.UTF8BOM, utf16LE, unicode.UTF16(unicode.BigEndian, unicode.UseBOM),
+	utf16LE := inUTF16(binary.LittleEndian)
+	for _, encode := range []func(string) string{
+		strings.Clone, func(text string) string { return "\ufeff" + text }, utf16LE, inUTF16(binary.BigEndian),
 	} {
 		for _, newline := range []string{"\n", "\r\n", "\r"} {
 			text := strings.ReplaceAll(script, "\n", newline)
-			u.expectWithInput(encode(e, text), want, "shell")
-			u.expectWithInput(encode(e, strings.TrimSuffix(text, newline)), want, "shell")
+			u.expectWithInput(encode(text), want, "shell")
+			u.expectWithInput(encode(strings.TrimSuffix(text, newline)), want, "shell")
 		}
 	}
 	for name, saved := range map[string]string{
 		"Windows-1252":       "put a zw\xf6lf\r\ncommit\r\n",
 		"Windows-1252, BOM":  "\ufeffput a zw\xf6lf\r\ncommit\r\n",
-		"a lone surrogate":   encode(utf16LE, "put a ") + "\x3d\xd8" + encode(utf16LE, "\r\ncommit\r\n")[2:],
-		"UTF-16 after UTF-8": "put a 1\r\n" + encode(utf16LE, "commit\r\n")[2:],
+		"a lone surrogate":   utf16LE("put a ") + "\x3d\xd8" + utf16LE("\r\ncommit\r\n")[2:],
+		"UTF-16 after UTF-8": "put a 1\r\n" + utf16LE("commit\r\n")[2:],
 		"doubled CR":         "put a 1\r\r\ncommit\r\r\n",
 	} {
 		status, _, stderr := callWith(t, saved, "shell", "--pd", u.pd)
