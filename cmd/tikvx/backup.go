@@ -66,12 +66,38 @@ func oneFolder(cmd *cobra.Command, args []string) error {
 // openBackup returns the folder at dir for a command that uses no cluster.
 func (t *target) openBackup(cmd *cobra.Command, dir string) (fs.FS, error) {
 	t.warnClusterFlags(cmd)
-	return openBackupFolder(cmd, dir)
+	folder, err := openBackupFolder(cmd, dir)
+	if err != nil {
+		return nil, err
+	}
+	if err := t.checkBackupKeyspace(cmd, dir, folder); err != nil {
+		closeBackup(folder)
+		return nil, err
+	}
+	return folder, nil
 }
 
 func (t *target) warnClusterFlags(cmd *cobra.Command) {
 	t.warnIgnored(cmd, "the command only reads the folder",
-		"pd", "timeout", "ca", "cert", "key", "record", "keyspace", "resource-group")
+		"pd", "timeout", "ca", "cert", "key", "record", "resource-group")
+}
+
+// checkBackupKeyspace fails if --keyspace names another keyspace than the one that the backup was taken from.
+func (t *target) checkBackupKeyspace(cmd *cobra.Command, dir string, folder fs.FS) error {
+	if t.keyspace == "" {
+		return rejectEmpty(cmd, "keyspace")
+	}
+	switch s, err := backup.Inspect(cmd.Context(), folder, backup.InspectOptions{}); {
+	case errors.Is(err, backup.ErrDamaged): // the command fails on it too, with its own exit status
+	case err != nil:
+		return explainBackup(dir, err)
+	case s.KeyspaceName == "" && s.Keyspace != tikvx.NullKeyspace:
+		t.warnIgnored(cmd, "the backup does not record the name of its keyspace", "keyspace")
+	case s.KeyspaceName != t.keyspace:
+		return usageError("--keyspace does not match the source of " + dir + ": " +
+			describeSource(s.Cluster, s.Keyspace, s.KeyspaceName) + "; choose another backup, or leave the flag out")
+	}
+	return nil
 }
 
 // openBackupFolder returns the files of the backup at dir, which may be the URL of a copy. The caller passes them to

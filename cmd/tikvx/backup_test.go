@@ -309,3 +309,14 @@ func TestBackupRejectsBadInput(t *testing.T) {
 	require.NoDirExists(t, f.dir)
 	requireDirectory(t, notes, map[string]string{"notes": ""})
 }
+
+func TestBackupOfAnotherKeyspaceIsRejected(t *testing.T) {
+	t.Parallel()
+	f := newBackupFixture(t, sim.Config{API: sim.APIV2})
+	_, stop := f.start("--all", "--keyspace", "DEFAULT")
+	stop()
+	for _, subcommand := range []string{"export", "status", "changes"} {
+		require.Empty(t, f.expectBackup(statusUsage, `does not match .*\(DEFAULT\)`, subcommand, "--keyspace", "shop"))
+		f.expectBackup(0, "^tikvx: [^-]", subcommand, "--keyspace", "DEFAULT")
+	}
+}
