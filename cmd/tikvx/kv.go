@@ -100,7 +100,8 @@ func putCommand(t *target) *cobra.Command {
 				return db.Update(ctx, write)
 			}
 			return t.run(cmd, job{
-				raw: keys.raw, write: true, options: []tikvx.ClientOption{allowEmpty.option()}, do: put, inTxn: write,
+				raw: keys.raw, write: true, rawKeys: tikvx.SingleKey(key),
+				options: []tikvx.ClientOption{allowEmpty.option()}, do: put, inTxn: write,
 			})
 		},
 	}
@@ -134,7 +135,7 @@ func delCommand(t *target) *cobra.Command {
 				}
 				return db.Update(ctx, write)
 			}
-			return t.run(cmd, job{raw: keys.raw, write: true, do: del, inTxn: write})
+			return t.run(cmd, job{raw: keys.raw, write: true, rawKeys: tikvx.SingleKey(key), do: del, inTxn: write})
 		},
 	}
 	keys.add(cmd)

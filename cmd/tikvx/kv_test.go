@@ -207,6 +207,39 @@ func TestRawWriteAmongTxnKeysNeedsAFlag(t *testing.T) {
 	u.expect("", "scan")
 }
 
+func TestRawWriteChecksItsOwnRegions(t *testing.T) {
+	t.Parallel()
+	var splits [][]byte
+	for c := byte('a'); c <= 'u'; c++ {
+		splits = append(splits, []byte{c})
+	}
+	u := cli{t: t, pd: cluster(t, sim.Config{Splits: splits})}
+	u.expect("", "delete-range", "--raw", "--all", "--yes")
+	u.expect("", "put", "user/1", "ada")
+	for _, line := range []string{
+		"put user/2 w --raw", "del user/2 --raw", "raw cas user/2 w --absent", "delete-range --raw --all --yes",
+		"raw coprocessor sum x",
+	} {
+		status, _, stderr := call(t, append(strings.Fields(line), "--pd", u.pd)...)
+		require.Equal(t, statusUsage, status, line)
+		require.Contains(t, stderr, "the cluster has transactional keys", line)
+	}
+	u.expect("", "scan", "--raw")
+}
+
+func TestRawWriteFailsIfItsRegionCannotBeChecked(t *testing.T) {
+	t.Parallel()
+	w, err := sim.New(sim.Config{})
+	require.NoError(t, err)
+	require.NoError(t, w.Script("lose-reply verb=RawScan times=1000"))
+	c, err := serve.Start(w, serve.Config{})
+	require.NoError(t, err)
+	t.Cleanup(c.Close)
+	status, _, stderr := call(t, "put", "k", "v", "--raw", "--timeout", "1s", "--pd", c.PD())
+	require.Equal(t, 3, status)
+	require.Contains(t, stderr, "nothing was changed: the read that checks for transactional keys has failed")
+}
+
 func TestKeyspaceHoldsBothKindsOfKeys(t *testing.T) {
 	u := cli{t: t, pd: cluster(t, sim.Config{API: sim.APIV2}), extraArgs: []string{"--keyspace", "DEFAULT"}}
 	u.expect("", "put", "t", "v")
