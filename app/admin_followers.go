@@ -5,7 +5,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
+	"strings"
 
+	"github.com/tikvx/tikvx/core/gc"
 	"github.com/tikvx/tikvx/internal/barriers"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -36,9 +39,8 @@ func (a *Admin) checkFollowers(ctx context.Context, op string, r KeyRange) error
 	if err != nil {
 		return err
 	}
-	oldest := max(state.TxnSafePoint, state.SafePoint)
-	for _, b := range state.Barriers {
-		isBlocked, err := a.blocksRemoval(ctx, b, r, oldest)
+	for _, b := range followerBarriers(state.Barriers) {
+		isBlocked, err := a.blocksRemoval(ctx, b, r)
 		if e := (*Error)(nil); errors.As(err, &e) {
 			e.Op = op
 			e.Text = cmp.Or(e.Text, e.Detail, "failed") + " (while checking for backups and feeds; nothing was deleted)"
@@ -53,27 +55,51 @@ func (a *Admin) checkFollowers(ctx context.Context, op string, r KeyRange) error
 	return nil
 }
 
+// followerBarriers returns the unexpired barriers that can belong to a backup or a feed. While a backup dumps a full
+// snapshot, its own barrier moves on, and only a [Hold] marks that snapshot. A hold does not name its user, so beside a
+// backup all holds count. They come last, because deleting the keys does not end their error.
+func followerBarriers(all []Barrier) []Barrier {
+	var named, holds []Barrier
+	for _, b := range all {
+		switch {
+		case b.TTL <= 0:
+		case isHold(b):
+			holds = append(holds, b)
+		default:
+			named = append(named, b)
+		}
+	}
+	if slices.ContainsFunc(named, func(b Barrier) bool { return barriers.IsOfBackup(b.Name) }) {
+		return append(named, holds...)
+	}
+	return named
+}
+
+func isHold(b Barrier) bool { return strings.HasPrefix(b.Name, gc.BarrierPrefix) }
+
 // followerError returns the error for a removal that the barrier's backup or feed blocks. It does not name a feed's
 // barrier, whose name contains a key.
 func followerError(op string, b Barrier) error {
+	const insist = "; to remove them anyway, use IgnoringBackups"
+	if isHold(b) {
+		return newError(op, ErrBlocked, "", "the GC barrier "+b.Name+" holds a snapshot with the range's keys, "+
+			"which a backup may be dumping; retry when that snapshot is released"+insist)
+	}
 	harm := "a feed of the range would miss the removal of its keys"
 	if barriers.IsOfBackup(b.Name) {
 		harm = "a restore of the backup with the GC barrier " + b.Name + " could bring the keys back"
 	}
-	return newError(op, ErrBlocked, "", harm+"; delete them with db.DeleteRange, and retry when it has recorded that; "+
-		"to remove them anyway, use IgnoringBackups")
+	return newError(op, ErrBlocked, "",
+		harm+"; delete them with db.DeleteRange, and retry when it has recorded that"+insist)
 }
 
-// blocksRemoval reports whether a barrier belongs to a backup or a feed that depends on versions in r. oldest is the
-// oldest readable timestamp. An expired barrier has been given up, and does not count.
-func (a *Admin) blocksRemoval(ctx context.Context, b Barrier, r KeyRange, oldest ports.Timestamp) (bool, error) {
+// blocksRemoval reports whether a barrier belongs to a backup or a feed that depends on versions in r.
+func (a *Admin) blocksRemoval(ctx context.Context, b Barrier, r KeyRange) (bool, error) {
 	c := a.client
 	feedKey := barriers.FeedKey(c.Keyspace(), b.Name)
 	switch {
-	case b.TTL <= 0:
-		return false, nil
-	case barriers.IsOfBackup(b.Name):
-		return c.hasKeysSince(ctx, r, max(b.TS, oldest))
+	case barriers.IsOfBackup(b.Name), isHold(b):
+		return c.hasKeysSince(ctx, r, b.TS)
 	case feedKey == nil:
 		return false, nil
 	}
@@ -91,13 +117,28 @@ func (a *Admin) blocksRemoval(ctx context.Context, b Barrier, r KeyRange, oldest
 	if endsBefore(followed.End, r.End) {
 		r.End = followed.End
 	}
-	return c.hasKeysSince(ctx, r, max(position, oldest))
+	return c.hasKeysSince(ctx, r, position)
 }
 
-// hasKeysSince reports whether r has keys at the timestamp since, or has been written after it. A checked read finds
-// every later version, also that of a key which has been put and deleted again.
+// hasKeysSince reports whether r has keys at the timestamp since, or has been written after it. If GC has passed since,
+// only the current keys count: the backup or feed has lost its position, or is in a keyspace with another GC.
 func (c *Client) hasKeysSince(ctx context.Context, r KeyRange, since ports.Timestamp) (bool, error) {
-	for _, err := range c.SnapshotAt(since, ReadCommittedChecked()).Scan(ctx, rangeOption(r), KeysOnly(), Limit(1)) {
+	found, err := findsVersion(ctx, c.SnapshotAt(since, ReadCommittedChecked()), r)
+	if !errors.Is(err, ErrTooOld) {
+		return found, err
+	}
+	current, err := c.Snapshot(ctx, ReadCommittedChecked())
+	if err != nil {
+		return false, err
+	}
+	return findsVersion(ctx, current, r)
+}
+
+// findsVersion reports whether a checked snapshot finds a key in r, or a later version. That includes a key which has
+// been put and deleted again, but also the record of a lock or a rollback (tikv:
+// src/storage/mvcc/reader/scanner/forward.rs, move_write_cursor_to_ts).
+func findsVersion(ctx context.Context, s *Snapshot, r KeyRange) (bool, error) {
+	for _, err := range s.Scan(ctx, rangeOption(r), KeysOnly(), Limit(1)) {
 		if err != nil && !errors.Is(err, ErrConflict) {
 			return false, err
 		}

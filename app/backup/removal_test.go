@@ -8,6 +8,7 @@ import (
 
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
 )
 
 var logKeys = app.PrefixRange([]byte("log/"))
@@ -47,6 +48,46 @@ func TestExportsHaveNoRemovedKeys(t *testing.T) {
 			require.Zero(w, w.progress().Gaps)
 		})
 	}
+}
+
+// The backup's own barrier passes the deletion while the dump of an earlier snapshot still needs the keys.
+func TestVersionsStayWhileABaseIsDumped(t *testing.T) {
+	simulate(t, sim.Config{}, func(w *world) {
+		w.opts.Range, w.opts.DumpEvery = watchedKeys, 20*time.Second
+		w.write(data{"kept": "1", "log/1": "1"})
+		isDumping := make(chan struct{})
+		w.onceAt("create", "base", 1, func() {
+			close(isDumping)
+			time.Sleep(10 * time.Second)
+		})
+		s := w.start()
+		<-isDumping
+		require.ErrorContains(w, w.removeVersions(logKeys), "db.DeleteRange")
+		w.deleteKeys(logKeys)
+		w.catchUp()
+		w.catchUp()
+		err := w.removeVersions(logKeys)
+		require.ErrorIs(w, err, app.ErrBlocked)
+		require.ErrorContains(w, err, "snapshot is released")
+		w.NoErr(w.removeVersions(app.PrefixRange([]byte("never written/"))))
+		w.await(time.Minute, "base", func(p Progress) bool { return p.Dumps == 2 })
+		w.NoErr(w.removeVersions(logKeys))
+		w.NoErr(s.stop())
+		require.Zero(w, w.progress().Mismatches)
+	})
+}
+
+func TestRemovalInAKeyspaceWhoseOwnGCHasPassedABackup(t *testing.T) {
+	cfg := sim.Config{API: sim.APIV2, Keyspaces: []ports.Keyspace{{ID: 7, Name: "app"}, {ID: 8, Name: "own", OwnGC: true}}}
+	simulate(t, cfg, func(w *world) {
+		w.write(data{"log/1": "1"})
+		backup := app.Barrier{Name: barrierPrefix + newID(), TS: w.now(), TTL: time.Hour}
+		w.NoErr(w.Client("other", app.WithKeyspace("app")).Admin().SetBarrier(w.Context(), backup))
+		_, err := w.db.Admin().GC(w.Context(), 0, app.UpTo(w.now()), app.OwnKeyspace())
+		w.NoErr(err)
+		require.ErrorIs(w, w.removeVersions(logKeys), app.ErrBlocked)
+		w.NoErr(w.removeVersions(app.PrefixRange([]byte("never written/"))))
+	}, app.WithKeyspace("own"))
 }
 
 func TestStoppedBackupKeepsTheVersionsThatItHasNotRecorded(t *testing.T) {
@@ -90,6 +131,8 @@ func TestDestroyRangeIsBlockedByABackup(t *testing.T) {
 func TestOtherBarriersDoNotBlockARemoval(t *testing.T) {
 	simulate(t, sim.Config{}, func(w *world) {
 		w.write(data{"log/1": "1"})
+		_, err := w.db.SnapshotAt(w.now()).Hold(w.Context())
+		w.NoErr(err)
 		for _, name := range []string{"backup", "backup-nightly", "feed-importer", "feed-:", "report"} {
 			w.NoErr(w.db.Admin().SetBarrier(w.Context(), app.Barrier{Name: name, TS: w.now(), TTL: time.Hour}))
 		}
