@@ -138,17 +138,20 @@ func TestRangeDeletionsUseTransactionsBesideABackup(t *testing.T) {
 }
 
 func TestDeleteRangeDoesNotWaitForTheCallersOwnLock(t *testing.T) {
-	run(t, sim.Config{}, func(w *simtest.World, c *txnkv.Client) {
-		ctx := w.Context()
-		w.NoErr(write(w, c, "tmp/1").Commit(ctx))
-		holder := must(txnkv.Unwrap(c).Begin(ctx, tikvx.Pessimistic()))
-		defer holder.Rollback(ctx)
-		w.NoErr(errOf(holder.GetForUpdate(ctx, []byte("tmp/1"))))
-		began := time.Now()
-		w.NoErr(deleteTmp(w, c))
-		require.Less(w, time.Since(began), 5*time.Second)
-		require.Empty(w, pairs(w, must(write(w, c).Iter(nil, nil))))
-	})
+	for _, barrier := range []string{"report", "backup-abcdefghijklmnop"} {
+		run(t, sim.Config{}, func(w *simtest.World, c *txnkv.Client) {
+			ctx, db := w.Context(), txnkv.Unwrap(c)
+			w.NoErr(write(w, c, "tmp/1").Commit(ctx))
+			w.NoErr(db.Admin().SetBarrier(ctx, tikvx.Barrier{Name: barrier, TS: must(db.Timestamp(ctx)), TTL: time.Hour}))
+			holder := must(db.Begin(ctx, tikvx.Pessimistic()))
+			defer holder.Rollback(ctx)
+			w.NoErr(errOf(holder.GetForUpdate(ctx, []byte("tmp/1"))))
+			began := time.Now()
+			w.NoErr(deleteTmp(w, c))
+			require.Less(w, time.Since(began), 5*time.Second)
+			require.Empty(w, pairs(w, must(write(w, c).Iter(nil, nil))))
+		})
+	}
 }
 
 func TestDeleteRangeIsUndeterminedIfItsCommitIs(t *testing.T) {

@@ -148,6 +148,9 @@ var shopKeys = keyList("account/1", "log/1", "t1", "user/9")
 func TestRangeJobsWithoutAKeyspaceReachOnlyTiDBsKeys(t *testing.T) {
 	t.Parallel()
 	withoutKeyspace(t, func(ctx context.Context, a *app.Admin, _ *sim.World, shop *app.Client, past ports.Timestamp) {
+		holder, err := shop.Begin(ctx, app.Pessimistic())
+		require.NoError(t, err)
+		require.NoError(t, errorOf(holder.GetForUpdate(ctx, shopKeys[0])))
 		callAll := func(r app.KeyRange) []error {
 			return []error{
 				a.DestroyRange(ctx, r, app.UnusedSince(past)), errorOf(a.Flashback(ctx, r, past+1, discardJob)),
@@ -161,8 +164,16 @@ func TestRangeJobsWithoutAKeyspaceReachOnlyTiDBsKeys(t *testing.T) {
 			for i, err := range callAll(r) {
 				require.ErrorIs(t, err, app.ErrRejected, "call %d on %q", i, r)
 				require.ErrorContains(t, err, "WithKeyspace")
+				require.Equal(t, app.NotApplied, app.OutcomeOf(err))
 			}
 		}
+		var holders []ports.Timestamp
+		for l, err := range shop.Admin().Locks(ctx, app.KeyRange{}, ports.MaxTimestamp) {
+			require.NoError(t, err)
+			holders = append(holders, l.StartTS)
+		}
+		require.Contains(t, holders, holder.StartTS())
+		require.NoError(t, holder.Rollback(ctx))
 		for _, r := range []app.KeyRange{keyRange("t1", "t2"), keyRange("t", "u"), keyRange("m", "n")} {
 			require.NoError(t, errors.Join(callAll(r)...), "%q", r)
 		}

@@ -55,6 +55,7 @@ func all() []Call {
 		{names: "app.Admin.DeleteRange", writes: true, run: deleteVersions},
 		{names: "app.Admin.DestroyRange", writes: true, run: destroy},
 		{names: "app.Access.ArchivedKeyspace", run: findArchivedKeyspace},
+		{names: "app.Access.ClearLocks", run: clearLocks},
 		{names: "app.Admin.Flashback app.Admin.EndFlashback", writes: true, run: flashBack},
 		{names: "app.Admin.ResumeFlashback", writes: true, run: resumeFlashback},
 		{names: "app.Admin.CancelFlashback", writes: true, run: cancelFlashback},

@@ -56,6 +56,10 @@ func findArchivedKeyspace(ctx context.Context, t *Target, r app.KeyRange) error 
 	return err
 }
 
+func clearLocks(ctx context.Context, t *Target, r app.KeyRange) error {
+	return app.AccessOf(t.db.SnapshotAt(0)).ClearLocks(ctx, "clear locks", r)
+}
+
 // CollectGarbage runs the GC round that DestroyRange needs, unless it has run. Call it before the calls that back up
 // data, whose barriers stay.
 func (t *Target) CollectGarbage(ctx context.Context) error {
