@@ -190,7 +190,7 @@ func (b *Batch) abortUnsent() {
 // onCallState acts on the state of the worker's call.
 func (b *Batch) onCallState(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 	w := b.fan.Worker(i)
-	if b.options.atMostOnce(b.verb) && w.Call.MayBeApplied() && w.Call.State() != route.Finished {
+	if b.forbidsRetry(&w.Call) && w.Call.State() != route.Finished {
 		b.fan.Enter(env, i)
 		b.fan.Fail(abortRetry(env, now, &w.Call, out))
 		env.Leave()
@@ -207,6 +207,14 @@ func (b *Batch) onCallState(env *sm.Env, now ports.Instant, i int, out *sm.Effec
 	case route.Finished:
 		b.onResult(i)
 	}
+}
+
+// forbidsRetry reports whether the earlier attempts of a call rule out another one.
+func (b *Batch) forbidsRetry(call *route.Call) bool {
+	if b.options.ResendInOrder && !call.MayArriveLate() {
+		return false
+	}
+	return b.options.atMostOnce(b.verb) && call.MayBeApplied()
 }
 
 func (b *Batch) request(w *fanout.Worker[batchRequest]) ports.Request {
@@ -230,7 +238,7 @@ func (b *Batch) onResult(i int) {
 	switch r := w.Call.Result(); {
 	case r.Kind == route.Replied:
 		b.onReply(w, r.Reply)
-	case r.Kind == route.Regroup && !(b.options.atMostOnce(b.verb) && w.Call.MayBeApplied()):
+	case r.Kind == route.Regroup && !b.forbidsRetry(&w.Call):
 		// If this attempt may have been applied, its keys stay Unknown until a retry succeeds and marks them Applied.
 		b.markUnconfirmed(&w.Batch, failedOutcome(w.Call.MayBeApplied()))
 		b.fan.Regroup(i)

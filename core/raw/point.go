@@ -15,8 +15,11 @@ type Options struct {
 	// RawPutRequest.for_cas), and are not retried once they may have been applied.
 	ForCAS bool
 	// Resend makes ForCAS puts and deletes retry like those without it. They keep the latch, but are not linearizable.
-	Resend     bool
-	Attributes ports.Attributes
+	Resend bool
+	// ResendInOrder makes a ForCAS batch retry a request that may have been applied, unless that request can arrive late;
+	// see [route.Call.MayArriveLate]. The batch can then take effect twice, but never after it has succeeded.
+	ResendInOrder bool
+	Attributes    ports.Attributes
 }
 
 // Swap describes a compare-and-swap: Value is written, or the key deleted, if the
@@ -33,6 +36,7 @@ func (o *Options) fingerprint(h *sm.Hash) {
 	h.Text(o.CF)
 	h.Bool(o.ForCAS)
 	h.Bool(o.Resend)
+	h.Bool(o.ResendInOrder)
 	h.Attributes(&o.Attributes)
 }
 

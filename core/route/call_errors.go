@@ -100,6 +100,7 @@ func (c *Call) onRegionError(env *sm.Env, now ports.Instant, f *ports.RegionFaul
 		return
 	}
 	c.countFailure(now, f.Kind, ports.Cause{Text: f.Text})
+	c.noteLateAttempt(f.MayBeApplied() && f.Kind != ports.FaultStaleCommand && f.Kind != ports.FaultRegionNotFound)
 	c.mayBeApplied = c.mayBeApplied || f.MayBeApplied()
 	if c.spec.Verb.Command().Several {
 		c.mayBeApplied = true
