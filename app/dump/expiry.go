@@ -27,6 +27,45 @@ func newClock(now ports.Timestamp) clusterClock {
 // now returns the current time in seconds since 1970.
 func (c *clusterClock) now() int64 { return c.cluster.Add(time.Since(c.local)).Unix() }
 
+// A store's clock is taken to be at most storeLag behind a clusterClock, and at most storeLead ahead of it. The lead is
+// greater, because PD advances its timestamps only every 50 ms, and because they take time to arrive.
+const (
+	storeLag  = 20 * time.Millisecond
+	storeLead = 100 * time.Millisecond
+)
+
+// storeSeconds returns the earliest and the latest second that a store's clock may show. They differ around the turn of
+// a second, where a TTL, which counts from the store's current second, does not identify a time of expiry.
+func (c *clusterClock) storeSeconds() (earliest, latest int64) {
+	now := c.cluster.Add(time.Since(c.local))
+	return now.Add(-storeLag).Unix(), now.Add(storeLead).Unix()
+}
+
+// awaitSecond waits until every store's clock has reached the given second, or ctx is done.
+func (c *clusterClock) awaitSecond(ctx context.Context, db *app.Client, second int64) {
+	wait := time.Unix(second, 0).Add(storeLag).Sub(c.cluster) - time.Since(c.local)
+	if wait > 0 {
+		_ = rangeread.AccessOf(db).Driver().Sleep(ctx, wait) // the next request fails for the same reason
+	}
+}
+
+// expiryOf returns the time of expiry of a raw key, or 0 if it has none. If the store's second may have changed during
+// the request, it asks once more. If that happens again, the result can be late, but not early.
+func (c *clusterClock) expiryOf(ctx context.Context, db *app.Client, raw *app.Raw, k []byte) (int64, error) {
+	for attempt := 1; ; attempt++ {
+		earliest, _ := c.storeSeconds()
+		ttl, err := raw.TTL(ctx, k)
+		if err != nil || ttl == 0 {
+			return 0, err
+		}
+		_, latest := c.storeSeconds()
+		if earliest == latest || attempt == 2 {
+			return latest + int64(ttl/time.Second), nil
+		}
+		c.awaitSecond(ctx, db, latest)
+	}
+}
+
 // hasTTLs reports whether the stores have enable-ttl. It asks for the TTL of a key near the start of r, which is
 // neither empty nor too long for a store.
 func hasTTLs(ctx context.Context, raw *app.Raw, r app.KeyRange) (bool, error) {
@@ -59,9 +98,9 @@ func readExpiry(
 				if !share[i].FitsDump() {
 					continue
 				}
-				var ttl time.Duration
+				var expires int64
 				err := retry(ctx, func() (err error) {
-					ttl, err = raw.TTL(ctx, share[i].Key)
+					expires, err = clock.expiryOf(ctx, db, raw, share[i].Key)
 					return err
 				})
 				switch {
@@ -70,8 +109,8 @@ func readExpiry(
 				case err != nil:
 					fail(err)
 					return
-				case ttl > 0:
-					share[i].Expires = clock.now() + int64(ttl/time.Second)
+				case expires > 0:
+					share[i].Expires = expires
 				}
 			}
 		})

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"iter"
 	"math"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -187,7 +188,7 @@ func (l *loader) writeRaw(ctx context.Context, batch []dumpfile.Pair) error {
 		batch = missing
 	}
 	for attempt := 1; ; attempt++ {
-		pairs := l.withTTLs(batch)
+		pairs := l.withTTLs(ctx, batch)
 		err := l.raw.BatchPut(ctx, pairs)
 		if attempt < maxAttempts && app.Retryable(err) {
 			continue
@@ -231,9 +232,16 @@ func (l *loader) countRaw(applied *atomic.Int64, n int, err error) {
 
 // withTTLs returns the pairs that have not expired, with their remaining TTLs. With Replace, a pair that has expired
 // since its comparison gets a TTL of one second, because the key would otherwise keep its old value.
-func (l *loader) withTTLs(batch []dumpfile.Pair) []app.KV {
+//
+// It waits out the turn of a second, during which the pairs could get a later time of expiry.
+func (l *loader) withTTLs(ctx context.Context, batch []dumpfile.Pair) []app.KV {
 	const maxSeconds = int64(math.MaxInt64 / time.Second)
-	pairs, now := make([]app.KV, 0, len(batch)), l.clock.now()
+	if slices.ContainsFunc(batch, func(p dumpfile.Pair) bool { return p.Expires != 0 }) {
+		_, latest := l.clock.storeSeconds()
+		l.clock.awaitSecond(ctx, l.db, latest)
+	}
+	now, _ := l.clock.storeSeconds()
+	pairs := make([]app.KV, 0, len(batch))
 	for _, p := range batch {
 		switch {
 		case p.Expires == 0:
