@@ -1,9 +1,12 @@
 package clientgo_test
 
 import (
+	"log/slog"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/ports"
@@ -44,8 +47,21 @@ func TestRawRequestsAreThoseOfClientGo(t *testing.T) {
 			require.EqualValues(w, 10, *must(c.GetKeyTTL(w.Context(), key)))
 			w.NoErr(c.Put(w.Context(), key, key, rawkv.SetColumnFamily("write")))
 			require.Equal(w, []ports.RawPutRequest{{TTL: 10, ForCAS: atomic}, {CF: "write", ForCAS: atomic}}, sent)
+			require.Equal(w, atomic, c.Put(w.Context(), make([]byte, 9000), key) == nil, "no request tests the key's size")
 		})
 	}
+}
+
+func TestRawWriteThatCanCrashAStoreIsLoggedOnce(t *testing.T) {
+	var log strings.Builder
+	simtest.Run(t, sim.Config{RawKeys: true}, func(w *simtest.World, _ *tikvx.Client) {
+		log.Reset()
+		c := rawkv.Wrap(w.Client("logged", tikvx.WithLogger(slog.New(slog.NewTextHandler(&log, nil)))))
+		for range 2 {
+			w.NoErr(c.Delete(w.Context(), []byte("key"), rawkv.SetColumnFamily("write")))
+		}
+		require.Equal(w, 1, strings.Count(log.String(), "can crash a store"))
+	})
 }
 
 // A second copy would find the first one's value, and report that it has not swapped.

@@ -76,6 +76,10 @@ const (
 // unknown, Load resolves it; if that fails too, the batch counts as InDoubt. A raw pair keeps its time of expiry, by
 // PD's clock, and is skipped if that time has passed.
 //
+// A raw batch is sent again after a split, a merge or a leader change, so it can be applied twice during the load. If
+// its response is lost, as when a store crashes, the batch counts as InDoubt, and the load ends. No write of a load
+// that has succeeded takes effect later.
+//
 // # Regions
 //
 // Load splits the range into regions of RegionSize, and scatters those that are nearly empty. A failed split or scatter

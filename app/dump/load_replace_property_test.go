@@ -114,9 +114,6 @@ func (c *replaceCase) draw(db *app.Client) {
 	case 1:
 		if c.unloadable = isDump && selected.Contains([]byte(long)); c.unloadable {
 			pairs[long] = "1"
-			if c.raw { // TiKV does not check the key size of a write that takes the latch
-				c.opts.RawOptions = []app.RawOption{app.Unordered()}
-			}
 		}
 	}
 	c.want = maps.Clone(c.old)

@@ -131,11 +131,7 @@ func TestDryRunWarnsOfExactlyTheKeysThatStoresReject(t *testing.T) {
 				report, err := Load(f.w.Context(), db, open(text), LoadOptions{DryRun: true, Overwrite: true})
 				f.w.NoErr(err)
 				require.Len(f.w, report.Warnings, excess, "%+v", c)
-				opts := LoadOptions{Replace: true}
-				if c.raw { // TiKV does not check the key size of a write that takes the latch
-					opts.RawOptions = []app.RawOption{app.Unordered()}
-				}
-				_, err = Load(f.w.Context(), db, open(text), opts)
+				_, err = Load(f.w.Context(), db, open(text), LoadOptions{Replace: true})
 				require.Equal(f.w, excess == 1, errors.Is(err, app.ErrTooLarge), "%+v: %v", c, err)
 			}
 		})
