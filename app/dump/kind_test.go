@@ -41,6 +41,20 @@ func TestKeysAreNotLoadedBesideTheOtherKind(t *testing.T) {
 	})
 }
 
+func TestTextIsNotLoadedAmongTheOtherKindInLaterRegions(t *testing.T) {
+	var splits [][]byte
+	for i := range rangeread.ProbeRegions + 1 {
+		splits = append(splits, fmt.Appendf(nil, "%02d", i))
+	}
+	simulate(t, sim.Config{API: sim.APIV1, Splits: splits}, 1, func(w *simtest.World, db *app.Client) {
+		store(w, w.Client("other"), false, data{"b": "1"})
+		require.False(w, HasKeys(w.Context(), db, false))
+		_, err := Load(w.Context(), db, file("key,value\na,1\nc,2\n"), LoadOptions{Raw: true})
+		require.ErrorIs(w, err, ErrKind)
+		require.Empty(w, contents(w, db, true))
+	})
+}
+
 func TestDumpOfTheWrongKindIsNotValid(t *testing.T) {
 	withOtherKind(t, func(w *simtest.World, db *app.Client, raw bool) {
 		var text strings.Builder
