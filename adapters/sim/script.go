@@ -87,11 +87,11 @@ func (w *World) onExecuted(c *network.Call, s *store.Store) {
 func (w *World) applyRegionRules(c *network.Call, s *store.Store, i int) {
 	r := w.regions.Ordered[i]
 	switch {
-	case w.network.Scripted(c, script.Merge):
+	case len(w.regions.Ordered) > 1 && w.network.Scripted(c, script.Merge):
 		w.regions.MergeAt(i, false)
 	case w.network.Scripted(c, script.MovePeer):
 		w.regions.MovePeer(r.ID, s.ID, w.regions.Vacant(r, s.ID)[0])
-	case w.network.Scripted(c, script.Transfer):
+	case len(r.Peers) > 1 && w.network.Scripted(c, script.Transfer):
 		for i, p := range r.Peers {
 			if p.Store == s.ID {
 				w.regions.Transfer(r.ID, r.Peers[(i+1)%len(r.Peers)].Store)
