@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"log"
 	"net/http"
+	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/control"
@@ -13,7 +14,7 @@ import (
 
 // A Go test serves a cluster with a control port, so that a program in another language can use both.
 func Example() {
-	world, err := sim.New(sim.Config{})
+	world, err := sim.New(sim.Config{Epoch: time.Now().Add(-time.Second).UnixMilli()}) // today's time for PD
 	if err != nil {
 		log.Fatal(err)
 	}
