@@ -3,7 +3,7 @@ package choose
 // Bounds limit the decisions that an [Exhaustive] varies. All other choices are 0.
 type Bounds struct {
 	// Sites lists the sites to vary. If it is empty, all sites are varied. [SiteReorder] depends only on Reorderings and
-	// AllOrders. [SiteWorkload] includes [SiteSetUp].
+	// AllOrders. Every choice at [SiteSetUp] is tried, whatever the bounds are.
 	Sites []Site
 	// Depth is the number of decisions at these sites, from the first, that are varied. With 0, none is varied; a
 	// negative value means no limit. The cluster's faults at requests are counted separately, up to the same number.
@@ -16,7 +16,7 @@ type Bounds struct {
 	Reorderings int
 	// AllOrders tries every order of the tasks' steps: calls of the client, and the commit of Update. It replaces
 	// Reorderings, and also tries every choice at [SiteWorkload]. Depth and Most apply to neither. A search whose runs
-	// do not repeat, or have too many steps, fails as incomplete.
+	// have too many steps fails as incomplete.
 	AllOrders bool
 	// Reduce skips equivalent orders; the tasks must affect each other only through the cluster. It needs AllOrders or
 	// Thorough.
@@ -66,7 +66,7 @@ func (b *Bounds) budgets() (of [numSites]budget) {
 	if b.Kills > 0 {
 		of[SiteKill] = byKills
 	}
-	of[SiteSetUp] = max(of[SiteSetUp], of[SiteWorkload])
+	of[SiteSetUp] = unlimited
 	return of
 }
 

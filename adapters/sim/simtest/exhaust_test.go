@@ -151,9 +151,23 @@ func TestSearchTriesEachClusterFaultInAShortProgram(t *testing.T) {
 func TestChoicesAreVariedOrNamed(t *testing.T) {
 	pick := func(_ context.Context, w *World, _ *app.Client) string { return "xy"[w.Choose(2):] }
 	early := func(w *World, db *app.Client) string { return pick(w.Context(), w, db) }
+	require.Contains(t, searchFor(t, lostReplies, oneLoss, tasksOf(pick)).report, "World.Choose returned 0 in tasks")
 	for _, test := range []func(*World, *app.Client) string{tasksOf(pick), early} {
-		require.Contains(t, searchFor(t, lostReplies, oneLoss, test).report, "World.Choose always returned 0")
 		require.Equal(t, []string{"xy", "y"}, allOrders(t, test).outcomes)
+	}
+}
+
+func TestEverySearchVariesTheSetUp(t *testing.T) {
+	test := func(w *World, db *app.Client) string {
+		variant := "xy"[w.Choose(2):]
+		w.Go("a", func(ctx context.Context) error { return write(ctx, db, "a") })
+		w.Process("b", func(ctx context.Context, db *app.Client) error { return write(ctx, db, "b") })
+		return variant
+	}
+	for _, b := range []sim.Bounds{{Reorderings: 1}, {Kills: 1}, {Sites: []sim.Site{sim.SiteDelay}, Depth: 1}} {
+		got := searchFor(t, sim.Config{}, b, test)
+		require.Empty(t, got.failure)
+		require.Equal(t, []string{"xy", "y"}, got.outcomes)
 	}
 }
 
@@ -181,23 +195,18 @@ func TestFailureBeforeAnImpossibleOrderCounts(t *testing.T) {
 }
 
 func TestReportNamesWhatWasNotVaried(t *testing.T) {
-	runs := 0
 	got := searchFor(t, lostReplies, oneLoss, func(w *World, db *app.Client) string {
-		runs++
 		w.Go("idle", func(context.Context) error { return nil })
 		w.Process("p", func(ctx context.Context, db *app.Client) error {
-			if runs == 1 {
-				done := make(chan error)
-				go func() { done <- write(ctx, db, "k") }()
-				return <-done
-			}
-			return nil
+			done := make(chan error)
+			go func() { done <- write(ctx, db, "k") }()
+			return <-done
 		})
 		return ""
 	})
 	for _, text := range []string{
 		"the order of tasks was not varied", "Kills is 0", "goroutines that World.Go has not started",
-		"not deterministic", "at the sites delay, execute", "commit mode: two-phase\n",
+		"at the sites delay, execute", "commit mode: two-phase\n",
 	} {
 		require.Contains(t, got.report, text)
 	}
@@ -241,4 +250,20 @@ func TestSearchWithCapacityIsNotReduced(t *testing.T) {
 	require.Equal(t, []string{"-+", "--"}, got.outcomes)
 	require.Contains(t, got.report, "not reduced, because the test uses stores with a capacity")
 	require.Contains(t, got.report, "queues that the calls of several tasks fill")
+}
+
+func TestSearchAppliesARawBatchPartlyAcrossRegions(t *testing.T) {
+	cfg := sim.Config{Faults: sim.FaultsOf(sim.FaultCutOff), RawKeys: true, Splits: [][]byte{[]byte("b")}}
+	b := sim.Bounds{Sites: []sim.Site{sim.SiteCutOff}, Depth: -1, Most: 1}
+	got := searchFor(t, cfg, b, func(w *World, db *app.Client) string {
+		keys := [][]byte{[]byte("a"), []byte("b")}
+		w.Go("writer", func(ctx context.Context) error {
+			_ = db.Raw().BatchPut(ctx, []app.KV{{Key: keys[0], Value: keys[0]}, {Key: keys[1], Value: keys[1]}})
+			return nil
+		})
+		w.Wait()
+		return rawValue(w.Context(), db, "a") + "," + rawValue(w.Context(), db, "b")
+	})
+	require.Empty(t, got.failure)
+	require.Contains(t, got.outcomes, ".,b")
 }

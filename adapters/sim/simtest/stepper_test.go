@@ -28,7 +28,7 @@ func withAndWithoutReduce(t *testing.T, cfg sim.Config, b sim.Bounds, test func(
 	reduced := searchFor(t, cfg, b, test)
 	require.Empty(t, whole.failure+reduced.failure)
 	require.Equal(t, whole.outcomes, reduced.outcomes)
-	require.NotContains(t, whole.report+reduced.report, "not deterministic")
+	require.NotContains(t, whole.failure+reduced.failure, "do not repeat")
 	t.Logf("%d runs, %d reduced", whole.runs, reduced.runs)
 	return reduced
 }

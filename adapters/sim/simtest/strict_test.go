@@ -137,6 +137,7 @@ func TestScriptLinesThatStrikeNothing(t *testing.T) {
 	for script, want := range map[string]string{
 		"busy verb=Get store=4": `"busy verb=Get store=4", can never match: there is no store 4, only 1 to 3`,
 		"busy verb=RawPut":      `"busy verb=RawPut", has matched no request`,
+		"merge":                 `"merge", has matched no request`, // the cluster has one region
 		"busy client=nobody":    `"busy client=nobody", has matched no request`,
 		"busy verb=Commit nth=9": `"busy verb=Commit nth=9", has affected none of the requests that it matched, ` +
 			`at most 1 in a run`,
@@ -241,7 +242,9 @@ func TestSearchThatWouldTestNothingFails(t *testing.T) {
 		"only a class":  {messages, sim.Bounds{AllOrders: true, Kills: 1}, "simtest: Bounds.Depth is 0"},
 		"another fault": {lostReplies, sim.Bounds{Sites: lost, Depth: 5}, "simtest: Bounds.Sites has no site"},
 		"only a site":   {sim.Config{}, sim.Bounds{Kills: 1, Sites: lost, Depth: 5}, "add their classes: request-lost"},
-		"zero bounds":   {sim.Config{}, sim.Bounds{}, "simtest: Bounds.AllOrders"},
+		"one of two sites": {lostReplies, sim.Bounds{Sites: []sim.Site{sim.SiteReplyLost, sim.SiteCutOff}, Depth: 5},
+			"add their classes: cut-off"},
+		"zero bounds": {sim.Config{}, sim.Bounds{}, "simtest: Bounds.AllOrders"},
 
 		"one task":     {sim.Config{}, onlyOrders, "no task could be reordered"},
 		"an idle site": {sim.Config{}, sim.Bounds{Sites: []sim.Site{sim.SiteMerge}, Depth: -1}, "has varied nothing"},
@@ -252,6 +255,39 @@ func TestSearchThatWouldTestNothingFails(t *testing.T) {
 			require.Contains(t, got.failure, c.want)
 			require.Equal(t, c.want == "", got.failure == "", got.failure)
 			require.Equal(t, strings.HasPrefix(got.failure, "simtest: Bounds."), got.runs == 0, "it fails at once")
+		})
+	}
+}
+
+func TestSearchWhoseRunsDoNotRepeatFails(t *testing.T) {
+	for name, c := range map[string]struct {
+		cfg    sim.Config
+		bounds sim.Bounds
+	}{
+		"reorderings": {bounds: sim.Bounds{Reorderings: 1}},
+		"kills":       {bounds: sim.Bounds{Kills: 1}},
+		"faults":      {lostReplies, oneLoss},
+	} {
+		t.Run(name, func(t *testing.T) {
+			cached := false
+			test := func(w *World, db *app.Client) string {
+				w.Go("other", func(ctx context.Context) error { return write(ctx, db, "other") })
+				w.Process("p", func(ctx context.Context, db *app.Client) error {
+					if cached {
+						return nil
+					}
+					return write(ctx, db, "k")
+				})
+				w.Wait()
+				cached = true
+				return ""
+			}
+			require.Contains(t, searchFor(t, c.cfg, c.bounds, test).failure, "incomplete: its runs do not repeat")
+			resets := func(w *World, db *app.Client) string {
+				cached = false
+				return test(w, db)
+			}
+			require.Empty(t, searchFor(t, c.cfg, c.bounds, resets).failure)
 		})
 	}
 }
