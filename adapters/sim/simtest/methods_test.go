@@ -33,6 +33,7 @@ func methodRows() map[string]row {
 
 		"Client.Admin": makesView, "Client.Raw": makesView, "Raw.With": makesView, "Raw.WithParallel": makesView,
 		"Admin.Raw": makesView, "Admin.WithParallel": makesView, "Snapshot.With": makesView, "Txn.Savepoint": makesView,
+		"Admin.IgnoringBackups": makesView,
 
 		"Txn.Configure": local, "Txn.Finished": local, "Txn.Len": local, "Txn.Mark": local, "Txn.ReadOnly": local,
 		"Txn.IsPessimistic": local, "Txn.Size": local, "Txn.Writes": local, "Txn.Written": local,
