@@ -190,7 +190,7 @@ func TestLostCommitReplyStillCommits(t *testing.T) {
 func TestCallsFailOverFromHungLeader(t *testing.T) {
 	t.Parallel()
 	db, c := openClient(t, sim.Config{RawKeys: true})
-	raw := db.Raw()
+	raw := db.Raw(tikvx.Unordered()) // an atomic put is not sent to a second store
 	require.NoError(t, raw.Put(t.Context(), []byte("k"), []byte("0")))
 	c.Do(func(w *sim.World) {
 		r := w.Regions()[0]
