@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 	"sync"
+	"sync/atomic"
 )
 
 // turn is one run of a loop's body, for a pair that a reader from [Access.FreezeWrites] has returned.
@@ -11,14 +12,30 @@ type turn struct {
 	loop *frozenReader
 	pair KV
 	// isStale is set if an earlier turn has changed the pair. The turn's first call of [Access.IsStale] for the pair's key
-	// compares the values, and sets isCompared, because the turn's own writes follow that call.
-	isCompared, isStale bool
+	// compares the values, because the turn's own writes follow that call.
+	isStale bool
+	// comparison is the number of that comparison within the transaction, or 0 before it.
+	comparison uint64
 }
 
 // runningTurns has the current turn of each loop over a transaction. A loop may run outside the transaction's guard.
 type runningTurns struct {
 	mu   sync.Mutex
 	list []turn
+	// comparisons counts the comparisons of all turns so far.
+	comparisons atomic.Uint64
+}
+
+// rollbackTo forgets all comparisons but the first n. A rollback to a savepoint has undone the writes that followed
+// them, and perhaps the earlier turns' writes that they saw.
+func (r *runningTurns) rollbackTo(n uint64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for i := range r.list {
+		if r.list[i].comparison > n {
+			r.list[i].comparison = 0
+		}
+	}
 }
 
 // RunTurn calls the body of a loop for a pair that a reader from [Access.FreezeWrites] has returned, and returns its
@@ -40,9 +57,10 @@ func (Access) RunTurn(frozen Reader, pair KV, body func() bool) bool {
 	return body()
 }
 
-// IsStale reports whether a loop's body is running for the key, with a value that the transaction had overwritten or
-// deleted before that turn. Call it before each write of the key.
-func (Access) IsStale(t *Txn, key []byte) (isStale bool) {
+// IsStale reports whether a loop's body is running for the key, with a value that the transaction had overwritten,
+// deleted or rolled back before that turn. Call it before each write of the key, with the key's latest value, which is
+// nil if the key does not exist.
+func (Access) IsStale(t *Txn, key, latest []byte) (isStale bool) {
 	t.turns.mu.Lock()
 	defer t.turns.mu.Unlock()
 	for i := range t.turns.list {
@@ -50,10 +68,11 @@ func (Access) IsStale(t *Txn, key []byte) (isStale bool) {
 		if !bytes.Equal(turn.pair.Key, key) {
 			continue
 		}
-		if !turn.isCompared {
-			own, err := t.Written(key)
-			turn.isCompared = true
-			turn.isStale = err == nil && (own.Deleted || !bytes.Equal(own.Value, turn.pair.Value))
+		if turn.comparison == 0 {
+			_, err := t.Written(key)
+			wasWritten := err == nil || turn.loop.writes.Has(key)
+			turn.comparison = t.turns.comparisons.Add(1)
+			turn.isStale = wasWritten && (latest == nil || !bytes.Equal(latest, turn.pair.Value))
 		}
 		isStale = isStale || turn.isStale
 	}

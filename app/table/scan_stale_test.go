@@ -36,10 +36,12 @@ func wrapped(tx *app.Txn) app.Reader { return &countingReader{Reader: tx} }
 func TestLoopCannotDiscardItsEarlierWrite(t *testing.T) {
 	a, b := rec{ID: "a", City: "a"}, rec{ID: "b", City: "b"}
 	counted := func(n int) []rec { return []rec{a, {ID: "b", City: "b", N: n}} }
-	undone := func(ctx context.Context, tx *app.Txn) error {
-		s := tx.Savepoint()
-		return inOrder(increment("b"), func(context.Context, *app.Txn) error { return s.Rollback() })(ctx, tx)
-	}
+	var s app.Savepoint
+	save := func(_ context.Context, tx *app.Txn) error { s = tx.Savepoint(); return nil }
+	undo := func(context.Context, *app.Txn) error { return s.Rollback() }
+	saved := inOrder(save, increment("b"))
+	undone := inOrder(saved, undo)
+	insertB := func(ctx context.Context, tx *app.Txn) error { return withCity.Insert(ctx, tx, b) }
 	innerLoop := forEach(ids.Range(), unwrapped, func(rec) txnFunc { return inOrder() })
 	cases := map[string]struct {
 		first, second txnFunc
@@ -58,6 +60,12 @@ func TestLoopCannotDiscardItsEarlierWrite(t *testing.T) {
 		"put after an equal value":  {put(withCity, b), put(withCity, counted(5)[1]), counted(5)},
 		"put after an undone write": {undone, put(withCity, counted(5)[1]), counted(5)},
 		"two writes in one turn":    {inOrder(), inOrder(increment("b"), put(withCity, counted(5)[1])), counted(5)},
+
+		"insert of a deleted record":      {del(withCity, "b"), insertB, nil},
+		"delete and insert in one turn":   {inOrder(), inOrder(del(withCity, "b"), insertB), counted(0)},
+		"rollback of both turns":          {saved, inOrder(increment("b"), undo, put(withCity, b)), counted(0)},
+		"rollback of the second turn":     {increment("b"), inOrder(undone, put(withCity, b)), nil},
+		"rollback between its own writes": {inOrder(), inOrder(increment("b"), undone, put(withCity, b)), counted(0)},
 	}
 	run(t, func(w world) {
 		for name, c := range cases {
@@ -77,6 +85,23 @@ func TestLoopCannotDiscardItsEarlierWrite(t *testing.T) {
 				})
 			}
 		}
+	})
+}
+
+func TestLoopCannotRestoreAWriteThatItHasRolledBack(t *testing.T) {
+	run(t, func(w world) {
+		w.do(put(withCity, rec{ID: "a"}, rec{ID: "b"}), func(ctx context.Context, tx *app.Txn) error {
+			s := tx.Savepoint()
+			err := inOrder(increment("b"), forEach(ids.Range(), unwrapped, func(r rec) txnFunc {
+				if r.ID == "a" {
+					w.NoErr(s.Rollback())
+				}
+				return put(withCity, r)
+			}))(ctx, tx)
+			require.ErrorIs(w, err, app.ErrMisuse)
+			require.Equal(w, ids.Key("b"), w.keyOf(err))
+			return nil
+		})
 	})
 }
 
