@@ -16,8 +16,8 @@
 //     variables and here-documents work. Lines that set up a clone (make, git, go, cd) are left out.
 //   - Each page has its own scratch folder and its own empty clusters. Files and keys last until the end of the page,
 //     variables until the end of the block.
-//   - Each address, such as 127.0.0.1:2379 or new-pd:2379, stands for a cluster of "tikvx serve". It serves raw keys
-//     if the first block that needs it uses them. All later blocks share it, as they do for a reader.
+//   - Each address, such as 127.0.0.1:2379 or new-pd:2379, stands for a cluster of "tikvx serve". It serves raw keys or
+//     keyspaces if the first block that needs it uses them. All later blocks share it, as they do for a reader.
 //   - A block of "tikvx watch" lines is run even if it is marked as not run, unless the reason has the word "needs".
 //     Each watch gets --snapshot, and is stopped at its first change or at the end of its snapshot.
 //   - TIKVX_PD names the cluster at 127.0.0.1:2379 only after the page has mentioned that variable.
@@ -189,8 +189,8 @@ type pageRun struct {
 	path, folder string
 	// clusters has the endpoints of the clusters that were started.
 	clusters map[clusterName]string
-	// knowsPD is that of the current block, and raw is set if that block uses raw keys.
-	knowsPD, raw bool
+	// knowsPD is that of the current block, raw is set if that block uses raw keys, and keyspaces if it uses those.
+	knowsPD, raw, keyspaces bool
 
 	// real lists the real clusters. backup is the folder of the last backup service, as the page names it. mustWait is
 	// set from the start of a service until the other clients have worked beside it.
@@ -227,6 +227,7 @@ func (r *pageRun) run(b block) string {
 	kind := kindOf(b.text)
 	r.knowsPD = b.knowsPD
 	r.raw = rawPattern.MatchString(b.text)
+	r.keyspaces = clusterNeeds(b.text) == "keyspaces"
 	for line := range strings.Lines(strings.ReplaceAll(b.text, "\\\n", " ")) {
 		switch line = strings.TrimSuffix(line, "\n"); {
 		case servePattern.MatchString(line):
@@ -246,7 +247,7 @@ func (r *pageRun) run(b block) string {
 
 // watch runs each line of a block of watches until it has printed a change or a complete snapshot.
 func (r *pageRun) watch(b block) {
-	r.knowsPD, r.raw = b.knowsPD, false
+	r.knowsPD, r.raw, r.keyspaces = b.knowsPD, false, false
 	for line := range strings.Lines(b.text) {
 		cmd := r.command(strings.Replace(line, "tikvx watch", "exec tikvx watch --snapshot", 1), kindOf(line))
 		var stderr bytes.Buffer
@@ -286,6 +287,9 @@ func (r *pageRun) endpoint(name clusterName) string {
 		r.clusters[name] = r.startReal(name)
 	default:
 		line := fmt.Sprint("tikvx serve --listen 127.0.0.1:0 --raw=", r.raw)
+		if r.keyspaces {
+			line += " --api v2"
+		}
 		r.clusters[name] = startServer(r.t, r.folder, r.path, line)
 	}
 	return r.clusters[name]
