@@ -128,6 +128,10 @@ func stalledCloseError(op string, stalled *drive.StalledError, unfinished []stri
 func (e *Error) setContextError(ctx context.Context) {
 	e.Err = errscope.Cause(ctx)
 	e.Code, e.Text = ErrCancelled, "context cancelled"
+	var reason *errscope.Reason
+	if errors.As(context.Cause(ctx), &reason) {
+		e.Text = strings.TrimPrefix(reason.Error(), "tikvx: ")
+	}
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		e.Code, e.Text, e.timedOut = ErrUnavailable, deadlineText(ctx), true
 	}

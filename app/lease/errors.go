@@ -25,7 +25,7 @@ var (
 )
 
 // lost returns an [ErrLost] with a reason.
-func lost(reason string) error { return fmt.Errorf("%w: %s", ErrLost, reason) }
+func lost(reason string) error { return &errscope.Reason{Err: fmt.Errorf("%w: %s", ErrLost, reason)} }
 
 // lostByClose returns the [ErrLost] of a lease whose client is closed.
 func lostByClose() error { return fmt.Errorf("%w: %w", ErrLost, app.ErrClosed) }

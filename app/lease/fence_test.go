@@ -324,3 +324,25 @@ func TestUpdateThatCloseHasCancelledMatchesErrClosed(t *testing.T) {
 		require.ErrorIs(w, err, app.ErrClosed)
 	})
 }
+
+func TestCancelledWriteNamesTheLostLease(t *testing.T) {
+	for _, isFenced := range []bool{true, false} {
+		run(t, func(w *world) {
+			l := w.acquire(w.ada)
+			w.Script("busy times=100000")
+			var err error
+			if isFenced {
+				err = l.Update(w.ctx, writeToken(l))
+			} else {
+				err = w.ada.Update(l.Context(), func(_ context.Context, tx *app.Txn) error {
+					return tx.Put([]byte("other"), []byte("v"))
+				})
+			}
+			w.Do(func(cluster *sim.World) { cluster.Heal() })
+			w.release(l)
+			require.ErrorIs(w, err, ErrLost)
+			require.ErrorIs(w, err, context.Canceled)
+			require.ErrorContains(w, err, "cancelled: lease lost: ")
+		})
+	}
+}
