@@ -17,6 +17,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/embed"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/feed"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -185,4 +186,38 @@ func TestLagOfAStuckWatchGrows(t *testing.T) {
 			require.InDelta(t, 20*20/2, f.GetMetric()[0].GetHistogram().GetSampleSum(), 60)
 		}
 	}
+}
+
+func TestFeedLagCoversRunningAndRecentlyFailedFeeds(t *testing.T) {
+	registry, m := prometheus.NewPedanticRegistry(), metrics.New()
+	require.NoError(t, registry.Register(m))
+	const name = "tikvx_feed_lag_seconds"
+	result := simtest.Try(t, sim.Config{}, 1, func(w *simtest.World, db *app.Client) {
+		defer m.Watch(db)()
+		ctx, cancel := context.WithCancel(w.Context())
+		defer cancel()
+		key, failure := []byte("k"), errors.New("broken")
+		w.NoErr(db.Update(ctx, func(_ context.Context, tx *app.Txn) error { return tx.Put(key, key) }))
+		run := func() error {
+			apply := func(context.Context, *app.Txn, []app.Change) error { return failure }
+			return feed.Run(ctx, db, []byte("feed"), app.PrefixRange(key), apply, feed.Options{Existing: true})
+		}
+		require.NotContains(w, gather(t, registry), name)
+		require.ErrorIs(w, run(), failure)
+		time.Sleep(5 * time.Minute)
+		require.InDelta(w, 300, gather(t, registry)[name], 5)
+		time.Sleep(6 * time.Minute)
+		require.NotContains(w, gather(t, registry), name)
+
+		failure = nil
+		w.Go("scraper", func(context.Context) error {
+			defer cancel()
+			time.Sleep(30 * time.Second)
+			require.InDelta(w, 2, gather(t, registry)[name], 1.999)
+			return nil
+		})
+		require.ErrorIs(w, run(), app.ErrCancelled)
+		require.NotContains(w, gather(t, registry), name)
+	})
+	require.Empty(t, result.Failures)
 }

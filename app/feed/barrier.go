@@ -3,6 +3,7 @@ package feed
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/tikvx/tikvx/app"
@@ -40,4 +41,27 @@ func (f *feed) moveBarrier(ctx context.Context) error {
 	}
 	f.protected = f.Through
 	return nil
+}
+
+// warnOfLag warns while the position has used up more than half of the barrier's time.
+func (f *feed) warnOfLag(ctx context.Context) {
+	lag := f.access.Age(f.progress.Through())
+	if lag <= f.opts.MaxLag/2 {
+		f.lagLog.Succeeded()
+		return
+	}
+	f.lagLog.Failed(ctx, "a feed will lose changes if its lag reaches MaxLag; raise MaxLag, or make the feed faster", nil,
+		"lag", lag.Round(time.Second), "max_lag", f.opts.MaxLag, "existing", f.Existing)
+}
+
+// lossError returns the error of a feed whose position GC has passed.
+func (f *feed) lossError() error {
+	reason := fmt.Sprintf("its lag exceeds MaxLag (%v)", f.opts.MaxLag)
+	switch {
+	case f.access.Age(f.Through) < f.opts.MaxLag:
+		reason = "its GC barrier was deleted, or has expired under a shorter MaxLag"
+	case f.Existing || f.opts.Existing && f.Through == f.Created:
+		reason = fmt.Sprintf("its existing pairs and downtime took longer than MaxLag (%v); raise MaxLag", f.opts.MaxLag)
+	}
+	return tooOldError("the feed has lost changes, because " + reason + "; " + rebuildAdvice)
 }

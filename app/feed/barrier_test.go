@@ -2,6 +2,7 @@ package feed_test
 
 import (
 	"context"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -78,6 +79,8 @@ func TestLostChangesAreAnError(t *testing.T) {
 			err := s.runFor(time.Minute)
 			require.ErrorIs(s, err, app.ErrTooOld)
 			require.ErrorContains(s, err, "has lost changes")
+			require.ErrorContains(s, err, "MaxLag (20m0s)")
+			require.Equal(s, 1, strings.Count(err.Error(), "tikvx:"))
 			require.False(s, app.Retryable(err))
 		})
 	}
@@ -151,4 +154,19 @@ func (h onEnd) OnCallEnd(_ context.Context, c app.CallEnd) {
 	if c.Op == h.op {
 		h.f()
 	}
+}
+
+func TestExistingPairsThatOutlastMaxLagWarnAndNameIt(t *testing.T) {
+	simulate(t, sim.Config{GCLife: 10 * time.Minute, FeedInterval: 20 * time.Second}, func(s *service) {
+		s.write(0, 90)
+		s.opts = feed.Options{Existing: true, MaxStep: 1, MaxLag: 15 * time.Minute}
+		s.slowDown(20 * time.Second)
+		s.NoErr(s.runFor(7 * time.Minute))
+		require.Empty(s, s.logged())
+		s.NoErr(s.runFor(2 * time.Minute))
+		require.Contains(s, s.logged(), "raise MaxLag")
+		err := s.runFor(30 * time.Minute)
+		require.ErrorIs(s, err, app.ErrTooOld)
+		require.ErrorContains(s, err, "its existing pairs and downtime took longer than MaxLag (15m0s)")
+	})
 }

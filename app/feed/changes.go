@@ -8,6 +8,7 @@ import (
 	"github.com/tikvx/tikvx/app/internal/rangeread"
 	"github.com/tikvx/tikvx/core/ts"
 	"github.com/tikvx/tikvx/core/watch"
+	"github.com/tikvx/tikvx/internal/feedlag"
 )
 
 // pageSize is the size in bytes at which a page of existing pairs ends.
@@ -64,12 +65,13 @@ func (f *feed) readPage(ctx context.Context) (page []app.Change, end position, _
 
 // applyChanges applies the batches of one watch, until that or a step fails.
 func (f *feed) applyChanges(ctx context.Context) error {
-	for batch, err := range f.db.Watch(ctx, f.keys(), f.Through, f.opts.Watch...) {
+	for batch, err := range f.db.Watch(feedlag.With(ctx, &f.progress), f.keys(), f.Through, f.opts.Watch...) {
 		if err != nil {
 			return markCollected(err)
 		}
 		// The position also advances while the range is idle, or it would hold back GC.
 		if len(batch.Changes) == 0 && ts.Sub(batch.Through, f.Through) < f.barrierStep() {
+			f.progress.Move(batch.Through, f.access.Driver().Now())
 			continue
 		}
 		if err := f.advance(ctx, batch.Changes, position{Through: batch.Through}); err != nil {

@@ -54,13 +54,31 @@ func TestAfterAppliesOnlyToANewFeed(t *testing.T) {
 		for _, s.opts.MaxLag = range []time.Duration{0, time.Minute} {
 			err := s.runFor(time.Minute)
 			require.ErrorIs(s, err, app.ErrTooOld)
-			require.ErrorContains(s, err, "cannot begin at After")
+			require.EqualError(s, err, app.ErrTooOld.Error()+": the feed cannot begin at After; begin it with Existing")
 		}
 		s.opts.After = s.snapshot().TS() + 1<<40
 		require.ErrorIs(s, s.runFor(time.Minute), app.ErrMisuse)
 		_, err := feed.Position(s.Context(), s.snapshot(), feedKey)
 		require.ErrorIs(s, err, app.ErrNotFound)
 		require.Empty(s, s.barriers())
+	})
+}
+
+func TestStartCreatesAFeedOnce(t *testing.T) {
+	simulate(t, sim.Config{}, func(s *service) {
+		ctx := s.Context()
+		s.write(0, 1)
+		for range 2 {
+			s.NoErr(feed.Start(ctx, s.db, feedKey, orders, s.opts))
+			s.write(0, 2)
+		}
+		require.ErrorIs(s, feed.Start(ctx, s.db, feedKey, app.PrefixRange([]byte("o")), s.opts), feed.ErrOtherSource)
+		require.ErrorIs(s, feed.Start(ctx, s.db, orderKey(0), orders, s.opts), app.ErrMisuse)
+		s.put([]byte("data"), []byte("x"))
+		require.ErrorIs(s, feed.Start(ctx, s.db, []byte("data"), orders, s.opts), feed.ErrFormat)
+		time.Sleep(20 * time.Minute)
+		s.collect()
+		s.requireApplies(4, 5*time.Second)
 	})
 }
 

@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"slices"
 	"sort"
+	"time"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
 )
 
 // advance moves the position to end in steps. changes has all changes between them, and possibly earlier ones. It
@@ -17,6 +19,7 @@ func (f *feed) advance(ctx context.Context, changes []app.Change, end position) 
 		first := sort.Search(len(changes), func(i int) bool { return !positionBefore(&changes[i]).isBefore(f.position) })
 		last, smallest := 0, stepEnd(changes, first, 1, f.opts.MaxStep)
 		err := f.retry(ctx, func(ctx context.Context) error {
+			f.warnOfLag(ctx)
 			last = stepEnd(changes, first, f.stepSize, f.opts.MaxStep)
 			to := end
 			if last < len(changes) {
@@ -41,17 +44,47 @@ func (f *feed) advance(ctx context.Context, changes []app.Change, end position) 
 	return nil
 }
 
-// timeStep takes a step, and sizes the next one: half as large after a failure, and twice as large if that fits into
-// the timeout.
+// timeStep takes a step within its time, and sizes the next one: half as large after a failure, and twice as large if
+// that fits into the timeout.
 func (f *feed) timeStep(ctx context.Context, changes []app.Change, to position) error {
 	began, deadline := f.access.Driver().Now(), f.access.Deadline(ctx)
-	err := f.step(ctx, changes, to)
+	limit := deadline.Sub(began)
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	err := f.step(ctx, deadline, changes, to)
+	took := f.access.Driver().Now().Sub(began)
+	if err != nil && (took >= limit || ctx.Err() != nil) {
+		err = timeoutError{err, limit}
+	}
 	if err != nil {
 		f.stepSize = max(len(changes)/2, 1)
-	} else if f.access.Driver().Now().Sub(began) < deadline.Sub(began)/2 {
+	} else if took < limit/2 {
 		f.stepSize = min(max(f.stepSize, 2*len(changes)), f.opts.MaxStep)
 	}
 	return err
+}
+
+// timeoutError is the error of a step whose time is up. It is an outage, whatever the function has made of the end of
+// its context.
+type timeoutError struct {
+	cause error
+	limit time.Duration
+}
+
+// Error implements error.
+func (e timeoutError) Error() string {
+	limit := e.limit.Round(time.Millisecond)
+	return fmt.Sprintf("a step did not end within %v (see WithDefaultTimeout): %v", limit, e.cause)
+}
+
+// Unwrap returns what the timeout of a call matches.
+func (timeoutError) Unwrap() []error { return []error{app.ErrUnavailable, context.DeadlineExceeded} }
+
+// commitLimit returns the [app.CommitWithin] that ends the heartbeats of a step's lock at its deadline, even if the
+// function never returns. The extra second lets the deadline come first, although PD's clock advances in ticks.
+func (f *feed) commitLimit(deadline ports.Instant) app.TxnOption {
+	left := deadline.Sub(f.access.Driver().Now())
+	return app.CommitWithin(min(max(left, 0), 24*time.Hour) + time.Second)
 }
 
 // stepEnd returns the end of a step of about size changes from first. The step has at most maxStep changes, and divides
@@ -77,9 +110,12 @@ func stepEnd(changes []app.Change, first, size, maxStep int) int {
 
 // step commits the effects of changes together with the new position. If the position has moved, by a rival or by a
 // commit with an unknown outcome, step only adopts it: the transaction's snapshot may lack the effects so far.
-func (f *feed) step(ctx context.Context, changes []app.Change, to position) error {
+func (f *feed) step(ctx context.Context, deadline ports.Instant, changes []app.Change, to position) error {
 	var stored record
 	err := f.db.Update(ctx, func(ctx context.Context, tx *app.Txn) (err error) {
+		if err := tx.Configure(f.commitLimit(deadline)); err != nil {
+			return err
+		}
 		stored, err = f.lockRecord(ctx, tx)
 		if err != nil || stored.position != f.position {
 			return err
@@ -93,7 +129,7 @@ func (f *feed) step(ctx context.Context, changes []app.Change, to position) erro
 		return tx.Put(f.key, stored.encode())
 	}, app.Pessimistic())
 	if err == nil {
-		f.record = stored
+		f.adopt(stored)
 	}
 	return err
 }

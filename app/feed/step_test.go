@@ -12,6 +12,7 @@ import (
 
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/feed"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -186,4 +187,117 @@ func TestErrorOfTheFunctionIsNoLossOfChanges(t *testing.T) {
 		s.before = func([]app.Change) error { return own }
 		require.Equal(s, own, s.runFor(time.Minute))
 	})
+}
+
+// Another system never responds to one call. The function may wrap, replace or swallow the error of its context.
+func TestUnansweredCallEndsWithItsStep(t *testing.T) {
+	for _, result := range []error{fmt.Errorf("post: %w", context.DeadlineExceeded), errBroken, nil} {
+		simulate(t, sim.Config{}, func(s *service) {
+			s.create()
+			s.write(0, 1)
+			calls := 0
+			s.NoErr(runFor(s.Context(), s.db, func(ctx context.Context, tx *app.Txn, changes []app.Change) error {
+				calls++
+				if calls == 1 {
+					<-ctx.Done()
+					return result
+				}
+				return s.apply(ctx, tx, changes)
+			}, s.opts, 45*time.Second))
+			require.Equal(s, 1, s.applied())
+		})
+	}
+}
+
+func TestRivalTakesOverFromAFunctionThatIgnoresItsContext(t *testing.T) {
+	simulate(t, sim.Config{}, func(s *service) {
+		s.create()
+		s.write(0, 1)
+		s.Go("hung", func(ctx context.Context) error {
+			return runFor(ctx, s.Client("hung"), func(ctx context.Context, tx *app.Txn, changes []app.Change) error {
+				time.Sleep(3 * time.Minute)
+				return s.apply(ctx, tx, changes)
+			}, s.opts, 4*time.Minute)
+		})
+		time.Sleep(5 * time.Second)
+		s.NoErr(feed.Start(s.Context(), s.db, feedKey, orders, s.opts)) // it does not wait for the lock
+		s.requireApplies(1, 65*time.Second)
+		s.WaitFor(0, time.Hour)
+		require.Equal(s, 1, s.applied())
+	})
+}
+
+// A step may use all of the default timeout, or all the time until the deadline of Run.
+func TestSlowStepKeepsItsLockAndCommits(t *testing.T) {
+	for _, d := range []time.Duration{39500 * time.Millisecond, 3 * time.Minute} {
+		simulate(t, sim.Config{}, func(s *service) {
+			s.create()
+			s.write(0, 1)
+			calls := 0
+			s.before = func([]app.Change) error {
+				calls++
+				time.Sleep(d)
+				return nil
+			}
+			for _, name := range []string{"feed", "rival"} {
+				s.Go(name, func(ctx context.Context) error {
+					if d > app.DefaultTimeout {
+						var cancel context.CancelFunc
+						ctx, cancel = context.WithTimeout(ctx, time.Hour)
+						defer cancel()
+					}
+					return runFor(ctx, s.Client(name), s.apply, s.opts, d+10*time.Second)
+				})
+			}
+			s.WaitFor(0, time.Hour)
+			require.Equal(s, 1, s.applied())
+			require.Equal(s, 1, calls)
+		})
+	}
+}
+
+// watchReports is a hook that keeps the reports of watches.
+type watchReports []app.WatchProgress
+
+func (r *watchReports) OnWatchProgress(_ context.Context, p app.WatchProgress) { *r = append(*r, p) }
+
+func TestOutageOfAnotherSystemKeepsTheWatch(t *testing.T) {
+	var reports watchReports
+	simulate(t, sim.Config{}, func(s *service) {
+		s.NoErr(feed.Start(s.Context(), s.db, feedKey, orders, s.opts))
+		s.write(0, 1)
+		recovery := time.Now().Add(2 * time.Minute)
+		s.before = func([]app.Change) error {
+			if time.Now().Before(recovery) {
+				return fmt.Errorf("the search engine is down: %w", app.ErrUnavailable)
+			}
+			return nil
+		}
+		s.requireApplies(1, 3*time.Minute)
+		require.GreaterOrEqual(s, strings.Count(s.logged(), "the search engine is down"), 3)
+		require.Contains(s, s.logged(), "a watch does not move")
+	}, app.WithHooks(&reports))
+	registrations := 0
+	for _, p := range reports {
+		registrations += p.Registrations
+	}
+	require.Equal(t, 1, registrations)
+}
+
+func TestMovingFeedHasTheLagOfItsPositionAndIsNotStalled(t *testing.T) {
+	var reports watchReports
+	simulate(t, sim.Config{}, func(s *service) {
+		s.opts.MaxStep = 1
+		s.NoErr(feed.Start(s.Context(), s.db, feedKey, orders, s.opts))
+		s.writeEach(5)
+		time.Sleep(time.Hour)
+		s.slowDown(20 * time.Second)
+		s.requireApplies(5, 2*time.Minute)
+		require.Empty(s, s.logged())
+	}, app.WithHooks(&reports))
+	require.InDelta(t, 3660, reports[60].Lag.Seconds(), 10)
+	require.Less(t, reports[len(reports)-2].Lag, 5*time.Second)
+	for _, p := range reports {
+		require.Empty(t, p.Waiting)
+	}
 }

@@ -72,6 +72,7 @@ var layers = []layer{
 	{name: "tuplecodec", folders: []string{"internal/tuplecodec"}, library: true, pure: true},
 	{name: "tableformat", folders: []string{"internal/tableformat"}, imports: []string{"ports"}, library: true},
 	{name: "barriers", folders: []string{"internal/barriers"}, imports: []string{"ports"}, library: true},
+	{name: "feedlag", folders: []string{"internal/feedlag"}, imports: []string{"ports"}, library: true, api: true},
 	{name: "retrylog", folders: []string{"internal/retrylog"}, library: true, api: true},
 	{name: "diskspace", folders: []string{"internal/diskspace"}, library: true},
 	{name: "tempfile", folders: []string{"internal/tempfile"}, library: true},
@@ -80,7 +81,7 @@ var layers = []layer{
 	{name: "app", folders: []string{"app"},
 		imports: []string{
 			"ports", "core", "textfile", "tuplecodec", "retrylog", "safelog", "diskspace", "tempfile", "errscope",
-			"barriers", "jsonbytes",
+			"barriers", "jsonbytes", "feedlag",
 		},
 		library: true, api: true},
 	{name: "table", folders: []string{"app/table"}, imports: []string{"ports", "app", "errscope", "tableformat"},

@@ -61,7 +61,7 @@ func all() []Call {
 		{names: "app.Admin.CancelFlashback", writes: true, run: cancelFlashback},
 		{names: "dump.Write", keys: anyKeys, needsDir: true, run: writeDump},
 		{names: "dump.Load", keys: anyKeys, writes: true, needsDir: true, run: loadDump},
-		{names: "feed.Run app.Access.CheckWatch", writes: true, needsDir: true, run: runFeed},
+		{names: "feed.Start feed.Run app.Access.CheckWatch", writes: true, needsDir: true, run: runFeed},
 		{names: "backup.Run", writes: true, needsDir: true, run: runBackup},
 		{
 			names:  "backup.Export backup.ExportToFile backup.OpenExport backup.Changes",

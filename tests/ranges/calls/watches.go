@@ -96,6 +96,13 @@ func runFeed(ctx context.Context, t *Target, r app.KeyRange) error {
 	if r.Contains(key) {
 		key = []byte("\xff\x01")
 	}
+	err := feed.Start(ctx, t.db, key, r, feed.Options{Existing: true})
+	if !t.watchable(r) || r.Empty() || r.Contains(key) {
+		err = expectError(err, app.ErrMisuse)
+	}
+	if err != nil {
+		return err
+	}
 	keys := map[string]bool{}
 	apply := func(_ context.Context, _ *app.Txn, changes []app.Change) error {
 		for _, c := range changes {

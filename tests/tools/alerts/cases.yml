@@ -569,3 +569,16 @@ tests:
         eval_time: 15m
         exp_samples:
           - {labels: '{alertname="StoreIsSlow", store="1"}', value: 1}
+
+  - name: one feed is stuck while its process restarts, and another has caught up after ten minutes
+    interval: 15s
+    input_series:
+      - series: tikvx_feed_lag_seconds{job="app", instance="a"}
+        values: 1000+15x11 stale _x3 1240+15x11 stale _x3 1480+15x11 stale _x3 1720+15x11 stale _x3
+      - series: tikvx_feed_lag_seconds{job="app", instance="b"}
+        values: 0+15x40 2x20
+    promql_expr_test:
+      - expr: group by (alertname, instance) (count_over_time(ALERTS{alertstate="firing", alertname!~"Backup.*"}[15m]))
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="FeedIsBehind", instance="a"}', value: 1}
