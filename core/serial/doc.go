@@ -6,9 +6,9 @@
 //
 // If all reads of a transaction give the same results at commit_ts, the transaction is equivalent to one that ran
 // entirely at commit_ts, whatever other transactions do. A read is called true at a timestamp if it gives the same
-// result there. Results are compared, not versions, so a key may have been changed and changed back. The second read
-// raises the stores' max_ts, so no later one-phase or async commit lands at or below commit_ts. A two-phase commit that
-// locks a key later gets a higher commit_ts from PD.
+// result there. Results are compared, not versions, so a key may have been changed and changed back, unless the result
+// includes the key's commit_ts ([Version]). The second read raises the stores' max_ts, so no later one-phase or async
+// commit lands at or below commit_ts. A two-phase commit that locks a key later gets a higher commit_ts from PD.
 //
 // Validating before commit_ts is known would be wrong: a snapshot could then see a later transaction without an earlier
 // one (Fekete, O'Neil and O'Neil, "A Read-Only Transaction Anomaly Under Snapshot Isolation", 2004). Each commit_ts

@@ -29,6 +29,8 @@ type Result struct {
 	// If kind is hasValue, sum is the value's digest and size is its length.
 	sum  digest
 	size uint32
+	// commitTS is the commit_ts of the value, or 0 if the transaction has not read it.
+	commitTS ports.Timestamp
 }
 
 type resultKind uint8
@@ -47,6 +49,23 @@ func Value(value []byte) Result {
 	return Result{kind: hasValue, sum: sha256.Sum256(value), size: uint32(len(value))}
 }
 
+// Version returns the result of a read that has found a value with its commit_ts. It changes whenever the key is
+// written, even with the same value.
+func Version(value []byte, commitTS ports.Timestamp) Result {
+	r := Value(value)
+	r.commitTS = commitTS
+	return r
+}
+
+// IsVersion reports whether the result includes a commit_ts.
+func (r Result) IsVersion() bool { return r.commitTS != 0 }
+
+// implies reports whether other says less than r about the same version.
+func (r Result) implies(other Result) bool {
+	r.commitTS = 0
+	return r.kind == hasValue && (other.kind == exists || other == r)
+}
+
 // Existence returns the result of a read that has only learnt whether a key has a value.
 func Existence(found bool) Result {
 	if found {
@@ -56,9 +75,10 @@ func Existence(found bool) Result {
 }
 
 // Matches reports whether a read of the given version would have this result. found is false if the key has no value.
+// It does not compare commit_ts.
 func (r Result) Matches(value []byte, found bool) bool {
 	if r.kind == hasValue {
-		return found && r == Value(value)
+		return found && r == Version(value, r.commitTS)
 	}
 	return r == Existence(found)
 }
@@ -79,9 +99,9 @@ func (k *KeyRead) merge(ts ports.Timestamp, r Result) {
 	switch have := k.Result; {
 	case have == r:
 		k.TS = max(k.TS, ts)
-	case have.kind == exists && r.kind == hasValue:
+	case r.implies(have):
 		k.TS, k.Result = ts, r
-	case have.kind != hasValue || r.kind != exists:
+	case !have.implies(r):
 		k.TS, k.Result = 0, Result{kind: contradicted}
 	}
 }
@@ -206,6 +226,7 @@ func hashReads(h *sm.Hash, keys []KeyRead, ranges []RangeRead) {
 		h.Uint(uint64(k.Result.kind))
 		h.Bytes(k.Result.sum[:])
 		h.Uint(uint64(k.Result.size))
+		h.TS(k.Result.commitTS)
 	}
 	h.Int(len(ranges))
 	for i := range ranges {

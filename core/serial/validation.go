@@ -205,11 +205,12 @@ func (v *Validation) take(env *sm.Env) worker {
 		w.load += v.keys[v.nextKey].load()
 	}
 	w.to = v.nextKey
-	keys := make([][]byte, w.to-w.from)
+	keys, options := make([][]byte, w.to-w.from), v.options()
 	for i := range keys {
 		keys[i] = v.keys[w.from+i].Key
+		options.CommitTS = options.CommitTS || v.keys[w.from+i].Result.IsVersion()
 	}
-	w.batch.Init(keys, v.spec.TS, v.options(), v.spec.Deadline)
+	w.batch.Init(keys, v.spec.TS, options, v.spec.Deadline)
 	return w
 }
 
@@ -238,7 +239,7 @@ func (v *Validation) collect(env *sm.Env, now ports.Instant, i int, out *sm.Effe
 		case f.Failed():
 			v.fail(*f, v.subject(w, f))
 		case w.batch != nil:
-			v.compareKeys(v.keys[w.from:w.to], w.batch.Pairs())
+			v.compareKeys(v.keys[w.from:w.to], w.batch.Pairs(), w.batch.CommitTS())
 		case v.comparePage(env, w):
 			v.stepWorker(env, &ports.Event{Kind: ports.EventStart, Now: now}, i, out)
 			continue
@@ -260,15 +261,20 @@ func (v *Validation) subject(w *worker, f *sm.Failure) Change {
 	return Change{}
 }
 
-// compareKeys compares reads with the pairs that their keys have now. Both are in key order.
-func (v *Validation) compareKeys(reads []KeyRead, pairs []ports.KV) {
+// compareKeys compares reads with the pairs that their keys have now. Both are in key order. commitTS is parallel to
+// pairs if a read has a version.
+func (v *Validation) compareKeys(reads []KeyRead, pairs []ports.KV, commitTS []ports.Timestamp) {
+	next := 0
 	for i := range reads {
 		var value []byte
-		found := len(pairs) > 0 && bytes.Equal(pairs[0].Key, reads[i].Key)
+		r := &reads[i].Result
+		found := next < len(pairs) && bytes.Equal(pairs[next].Key, reads[i].Key)
+		rewritten := found && r.IsVersion() && r.commitTS != commitTS[next]
 		if found {
-			value, pairs = pairs[0].Value, pairs[1:]
+			value = pairs[next].Value
+			next++
 		}
-		if !reads[i].Result.Matches(value, found) {
+		if rewritten || !reads[i].Result.Matches(value, found) {
 			v.failChanged(Change{Key: reads[i].Key})
 			return
 		}

@@ -674,3 +674,53 @@ func TestEachCommitTimestampIsValidatedAfresh(t *testing.T) {
 		w.Wait()
 	})
 }
+
+// A rival writes the same value again, which only the version shows.
+func TestSerializableCommitValidatesVersions(t *testing.T) {
+	t.Parallel()
+	run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+		ctx := w.Context()
+		for _, locks := range []bool{false, true} {
+			for rewritten, want := range map[string]string{"a": "conflict", "b": "ok"} {
+				commitPairs(w, db, "a", "1", "b", "1")
+				opts := []tikvx.TxnOption{tikvx.Serializable()}
+				if locks {
+					opts = append(opts, tikvx.Pessimistic())
+				}
+				tx := beginWith(w, db, opts...)
+				w.NoErr(errorOf(tx.BatchGet(ctx, keyList("a", "b"))))
+				v, err := tx.GetVersion(ctx, b("a"))
+				w.NoErr(err)
+				require.NotZero(w, v.TS)
+				w.NoErr(errorOf(tx.Get(ctx, b("a"))))
+				require.ErrorIs(w, errorOf(tx.GetVersion(ctx, b("absent"))), tikvx.ErrNotFound)
+				commitPairs(w, db, rewritten, "1")
+				if locks {
+					w.NoErr(errorOf(tx.GetForUpdate(ctx, b("a"))))
+				}
+				w.NoErr(tx.Put(b("z"), b("own")))
+				require.Equal(w, want, commitVerdict(w, tx))
+			}
+		}
+	})
+}
+
+func TestVersionOfALockedKeyIsTheLockedOne(t *testing.T) {
+	t.Parallel()
+	run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+		ctx := w.Context()
+		commitPairs(w, db, "a", "old")
+		tx := beginWith(w, db, tikvx.Serializable(), tikvx.Pessimistic())
+		require.ErrorIs(w, errorOf(tx.Get(ctx, b("absent"))), tikvx.ErrNotFound) // it fixes the read timestamp
+		commitPairs(w, db, "a", "new")
+		want, err := db.SnapshotAt(tikvx.MaxTimestamp).GetVersion(ctx, b("a"))
+		w.NoErr(err)
+		w.NoErr(errorOf(tx.GetForUpdate(ctx, b("a"))))
+		got, err := tx.GetVersion(ctx, b("a"))
+		w.NoErr(err)
+		require.Equal(w, want, got)
+		w.NoErr(tx.Delete(b("a")))
+		require.ErrorIs(w, errorOf(tx.GetVersion(ctx, b("a"))), tikvx.ErrNotFound)
+		require.Equal(w, "ok", commitVerdict(w, tx))
+	})
+}

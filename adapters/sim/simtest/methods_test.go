@@ -113,7 +113,7 @@ func opaqueRows() map[string]row {
 	add("Client", "Follow Ping StaleTimestamp Timestamp TimestampBefore WaitForChange Watch",
 		func(s scene) any { return s.db })
 	add("Snapshot", "BatchGetVersions GetVersion Hold ScanVersions", func(s scene) any { return s.snapshot() })
-	add("Txn", "Advance", func(s scene) any { return s.begin() })
+	add("Txn", "Advance GetVersion", func(s scene) any { return s.begin() })
 	add("Hold", "Release", func(s scene) any { return must(s.snapshot().Hold(s)) })
 	add("Admin", `Buckets CancelFlashback CreateKeyspace DeleteBarrier DeleteGlobalBarrier DeleteRange DestroyRange
 		EndFlashback EstimateGarbage ExternalTimestamp Flashback ForEachRegion GC GCState Keyspaces LockWaits Locks

@@ -74,6 +74,7 @@ var calls = []*call{
 	newCall("Txn.AssertExists", onTxn, 2, (*caller).assertExists),
 	newCall("Txn.AssertAbsent", onTxn, 2, (*caller).assertAbsent),
 	newCall("Txn.Get", onTxn, 2, (*caller).get),
+	newCall("Txn.GetVersion", onTxn, 1, (*caller).getVersion),
 	newCall("Txn.Exists", onTxn, 1, (*caller).exists),
 	newCall("Txn.BatchGet", onTxn, 1, (*caller).batchGet),
 	newCall("Txn.Scan", onTxn, 2, (*caller).scan, scanOption),

@@ -68,6 +68,16 @@ func (c *caller) get(s *step) error {
 	return err
 }
 
+func (c *caller) getVersion(s *step) error {
+	v, err := c.txn.GetVersion(c.ctx, []byte(s.key()))
+	reads, err := readOfGet(s.key(), v.Value, err)
+	if _, written := c.txn.writes[s.key()]; !written {
+		reads = dated(reads, []app.Version{v})
+	}
+	c.saw(reads)
+	return err
+}
+
 func (c *caller) exists(s *step) error {
 	found, err := c.txn.Exists(c.ctx, []byte(s.key()))
 	if err == nil {
