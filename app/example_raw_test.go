@@ -2,6 +2,7 @@ package app_test
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -69,6 +70,19 @@ func ExampleRaw_CompareAndSwap() {
 	// true true <nil>
 	// 1 found, <nil>
 	// the last one is session/07 <nil>
+}
+
+// A key that is named after its content always gets the same value, so the order of its writes does not matter.
+func ExampleRaw_With() {
+	ctx := context.Background()
+	db, _ := openWithSessions(ctx)
+	defer db.Close(ctx)
+
+	raw := db.Raw()
+	blobs := raw.With(tikvx.Unordered())
+	content := []byte("hello")
+	fmt.Println(blobs.Put(ctx, fmt.Appendf(nil, "blob/%x", sha256.Sum256(content)), content))
+	// Output: <nil>
 }
 
 // Read several ranges in one loop. The client requests them concurrently.
