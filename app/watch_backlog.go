@@ -19,10 +19,11 @@ import (
 //
 // A watch sorts only if it has yielded a full [WatchBuffer], and is still 30 seconds behind. It then writes all changes
 // up to the present to the file, which is encrypted. Meanwhile it yields nothing, and reports a stall if that takes
-// long. It closes its feeds before it yields the changes. If the file cannot be written, the watch logs a warning, and
-// does without sorting for five minutes.
+// long. It closes its feeds before it yields the changes. If the file cannot be written, or is so slow that sorting
+// does not pay, the watch logs a warning, and does without sorting for five minutes.
 //
-// Sorting can take twice the buffer, one message from each store, and 1 KiB for each half buffer of the backlog.
+// Sorting can take twice the buffer, one message from each store, and 1 KiB for each sorted run. A run has an eighth
+// of the buffer, and at most 8 MiB.
 func SortOnDisk(dir string) WatchOption { return sortOnDisk(dir) }
 
 type sortOnDisk string
@@ -45,32 +46,45 @@ func (o tunedSort) applyWatch(s *watchSettings) {
 	s.SpillLag, s.sortLogger = o.lag, o.logger
 }
 
+// These are the reasons for a [watch.Batch].LosesGround, for the log.
+var (
+	errSlowDisk  = errors.New("writing the temporary file is slower than scanning again")
+	errLostScans = errors.New("a region's scan keeps breaking off, as when writes to the temporary file take seconds")
+)
+
 // sortBacklog performs a [watch.Spill] or a [watch.Read].
 func (w *watcher) sortBacklog(batch watch.Batch) (d watch.Demand) {
 	b := &w.backlog
 	var err error
-	if batch.Action == watch.Read {
+	switch {
+	case batch.Action == watch.Read:
 		d.Sorted, d.Last, err = b.read(batch.Through)
-	} else {
+		if d.Last && batch.LosesGround {
+			err = errLostScans
+		}
+	case batch.LosesGround:
+		err = errSlowDisk
+	default:
 		if !b.isUsed && b.logger != nil {
 			b.logger.InfoContext(w.ctx, "a watch sorts its backlog on disk", "watch", w.id, "after", batch.Through.Time())
 		}
 		err = b.add(batch.Changes)
 	}
-	d.Failed = err != nil
+	d.Failed = err != nil && !d.Last
 	if d.Failed || d.Last {
 		b.discard()
 	}
-	if d.Failed && b.logger != nil {
-		b.logger.WarnContext(w.ctx, "the backlog cannot be sorted; TiKV will resend it each time the buffer fills",
+	if err != nil && b.logger != nil {
+		b.logger.WarnContext(w.ctx,
+			"the backlog cannot be sorted; for five minutes, TiKV will resend it each time the buffer fills",
 			"watch", w.id, "error", err)
 	}
 	return d
 }
 
 // backlog stores and sorts the changes of a watch's catch-up. A pair's key consists of the commit timestamp, the start
-// timestamp and the change's key. Its value consists of Previous and Value. Its Expires is the length of Previous, or
-// the complement of that for a delete.
+// timestamp and the change's key. Its value consists of a varint, Previous and Value. The varint is the length of
+// Previous, or the complement of that for a delete.
 type backlog struct {
 	logger *slog.Logger
 	sorter pairsort.Sorter
@@ -82,19 +96,25 @@ type backlog struct {
 const (
 	// timestampsLen is the length of the two timestamps in a pair's key.
 	timestampsLen = 16
-	// readsPerRun divides the sorter's memory into the size of one read.
-	readsPerRun = 16
+	// readsPerMerge divides the sorter's memory into the size of one read.
+	readsPerMerge = 16
+	// runsPerMerge divides it into the size of one run. The feeds wait while a run is written, and are closed if that takes
+	// over two seconds.
+	runsPerMerge = 4
 )
 
 func newBacklog(s *watchSettings) backlog {
-	runSize := min(s.Buffer/2, pairsort.DefaultRunSize) // the feeds wait while a run is written
-	return backlog{logger: s.sortLogger, sorter: pairsort.Sorter{Dir: s.tempDir, RunSize: runSize}}
+	return emptyBacklog(s.sortLogger, s.tempDir, min(s.Buffer/2, pairsort.DefaultRunSize))
+}
+
+func emptyBacklog(logger *slog.Logger, dir string, memory int) backlog {
+	return backlog{logger: logger, sorter: pairsort.Sorter{Dir: dir, RunSize: memory / runsPerMerge, MergeSize: memory}}
 }
 
 // discard removes the changes, and their file.
 func (b *backlog) discard() {
 	b.sorter.Close()
-	*b = backlog{logger: b.logger, sorter: pairsort.Sorter{Dir: b.sorter.Dir, RunSize: b.sorter.RunSize}}
+	*b = emptyBacklog(b.logger, b.sorter.Dir, b.sorter.MergeSize)
 }
 
 func (b *backlog) add(changes []Change) error {
@@ -103,11 +123,12 @@ func (b *backlog) add(changes []Change) error {
 	for _, c := range changes {
 		p.Key = binary.BigEndian.AppendUint64(p.Key[:0], uint64(c.CommitTS))
 		p.Key = append(binary.BigEndian.AppendUint64(p.Key, uint64(c.StartTS)), c.Key...)
-		p.Value = append(append(p.Value[:0], c.Previous...), c.Value...)
-		p.Expires = int64(len(c.Previous))
+		length := int64(len(c.Previous))
 		if c.Deleted {
-			p.Expires = ^p.Expires
+			length = ^length
 		}
+		p.Value = binary.AppendVarint(p.Value[:0], length)
+		p.Value = append(append(p.Value, c.Previous...), c.Value...)
 		if err := b.sorter.Add(p); err != nil {
 			return err
 		}
@@ -122,7 +143,7 @@ func (b *backlog) read(through ports.Timestamp) (changes []Change, isLast bool, 
 			return nil, false, err
 		}
 	}
-	for size := 0; size <= b.sorter.RunSize/readsPerRun; {
+	for size := 0; size <= b.sorter.MergeSize/readsPerMerge; {
 		p, err := b.sorted.Next()
 		if errors.Is(err, io.EOF) {
 			return changes, true, nil
@@ -141,11 +162,12 @@ func (b *backlog) read(through ports.Timestamp) (changes []Change, isLast bool, 
 
 // changeOf copies a pair of a [backlog], in one allocation.
 func changeOf(p *pairsort.Pair) Change {
-	memory := slices.Clip(slices.Concat(p.Key[timestampsLen:], p.Value))
+	length, n := binary.Varint(p.Value)
+	memory := slices.Clip(slices.Concat(p.Key[timestampsLen:], p.Value[n:]))
 	keyEnd := len(p.Key) - timestampsLen
-	previousEnd := keyEnd + int(max(p.Expires, ^p.Expires))
+	previousEnd := keyEnd + int(max(length, ^length))
 	c := Change{
-		Key: memory[:keyEnd:keyEnd], Deleted: p.Expires < 0, CommitTS: ports.Timestamp(binary.BigEndian.Uint64(p.Key)),
+		Key: memory[:keyEnd:keyEnd], Deleted: length < 0, CommitTS: ports.Timestamp(binary.BigEndian.Uint64(p.Key)),
 		StartTS: ports.Timestamp(binary.BigEndian.Uint64(p.Key[8:])),
 	}
 	if previousEnd > keyEnd {

@@ -92,14 +92,32 @@ func (b *buffer) take(through ports.Timestamp) (Batch, int) {
 			through = e.CommitTS
 		}
 	}
-	batch := Batch{Through: through}
+	batch := Batch{Through: through, Changes: b.removeOldest(n)}
+	return batch, before - b.bytes
+}
+
+// takeBytes removes the oldest changes until their size has reached limit, and returns them with that size.
+func (b *buffer) takeBytes(limit int) (changes []Change, size int) {
+	n := 0
+	for e := range b.all() {
+		if size >= limit {
+			break
+		}
+		n++
+		size += e.size()
+	}
+	return b.removeOldest(n), size
+}
+
+// removeOldest removes n changes, and returns them. It returns nil for none.
+func (b *buffer) removeOldest(n int) (changes []Change) {
 	if n > 0 {
-		batch.Changes = make([]Change, n)
+		changes = make([]Change, n)
 	}
 	for i := range n {
-		batch.Changes[i] = b.remove(position{}).Change
+		changes[i] = b.remove(position{}).Change
 	}
-	return batch, before - b.bytes
+	return changes
 }
 
 // dropAboveCeiling removes the changes above the ceiling. A later scan reads them again.

@@ -45,6 +45,8 @@ type catchUp struct {
 	nextSize int
 	// backoff is the number of ticks until a catch-up may follow a failed one.
 	backoff uint16
+	// lostScans is the highest lostScans of a span, as of the last tick or loss. Once it is maxLostScans, it stays.
+	lostScans uint8
 }
 
 type catchUpState uint8
@@ -60,12 +62,18 @@ const (
 	// DefaultSpillLag is the usual [Spec].SpillLag. It exceeds the time of a round, so that a busy watch that keeps up
 	// needs no disk.
 	DefaultSpillLag = 30 * time.Second
-	// catchUpBackoff is the number of ticks without a catch-up after the caller has failed to store or read changes.
+	// catchUpBackoff is the number of ticks without a catch-up after one that has failed, or has lost too many scans.
 	catchUpBackoff = 300
 	// heldTicks is how long a feed may stay unread before the watch closes it. It is below the limits of silence.
 	heldTicks = 3
 	// maxLostScans is how often a span may lose a registration whose changes were spilled, before the catch-up ends.
 	maxLostScans = 3
+	// scansAfterLoss is the number of unfinished scans on all stores, while a span has lost one scan. They share the
+	// caller's disk, so fewer of them end sooner. While a span has lost two scans, the number is 1.
+	scansAfterLoss = 8
+	// spillsPerBuffer divides the buffer into the size of a [Spill], which is at least minSpill. The feeds are read
+	// between two of them.
+	spillsPerBuffer, minSpill = 16, 4 << 10
 )
 
 func (c *catchUp) active() bool { return c.state == catchUpSpilling || c.state == catchUpReading }
@@ -93,6 +101,7 @@ func (w *Watch) onPresentFetched(now ports.Instant, present ports.Timestamp) {
 	if present > w.caller.through && ts.Sub(present, w.caller.through) >= w.spec.SpillLag {
 		w.catchUp = catchUp{state: catchUpSpilling, next: w.caller.through + 1}
 		w.buffer.ceiling = present
+		w.pace.lag = ts.Sub(present, w.caller.through)
 	}
 }
 
@@ -107,13 +116,46 @@ func (w *Watch) endCatchUpAt(resolved ports.Timestamp) {
 // noteLostScan records the end of s's registration. The next scan spills the same changes again, so a span whose scans
 // keep breaking off ends the catch-up before it fills the caller's disk.
 func (w *Watch) noteLostScan(s *span) {
-	if !s.hasSpilled {
+	if !s.hasSpilled || s.resolved >= w.buffer.ceiling {
 		return
 	}
 	s.lostScans++
-	if s.lostScans >= maxLostScans && w.spans.lowest() < w.buffer.ceiling {
+	w.catchUp.lostScans = max(w.catchUp.lostScans, s.lostScans)
+	if s.lostScans >= maxLostScans {
 		w.buffer.lowerCeiling(w.spans.lowest() + 1)
 	}
+}
+
+// tickCatchUp counts down the backoff, and lifts the limit on scans once the spans that have lost one have advanced.
+func (w *Watch) tickCatchUp() {
+	c := &w.catchUp
+	if c.backoff > 0 {
+		c.backoff--
+	}
+	if c.lostScans == 0 || c.lostScans >= maxLostScans {
+		return
+	}
+	c.lostScans = 0
+	for _, s := range w.spans.inOrder() {
+		c.lostScans = max(c.lostScans, s.lostScans)
+	}
+}
+
+// atLostScanLimit reports whether a catch-up that has lost a scan must not start another one yet.
+func (w *Watch) atLostScanLimit() bool {
+	if w.catchUp.lostScans == 0 {
+		return false
+	}
+	scans := 0
+	for i := range w.feeds {
+		scans += w.feeds[i].scans
+	}
+	for i := range w.locators {
+		if w.locators[i].busy {
+			scans++
+		}
+	}
+	return scans >= scansAfterLoss || scans > 0 && w.catchUp.lostScans > 1
 }
 
 // isHeld reports whether the watch reads no feed and registers no span, until the caller has stored some changes.
@@ -122,18 +164,21 @@ func (w *Watch) isHeld() bool {
 }
 
 // advanceCatchUp lets a waiting caller store the buffered changes. Once the feeds are closed, it asks for them again.
-func (w *Watch) advanceCatchUp() {
+func (w *Watch) advanceCatchUp(now ports.Instant) {
 	c := &w.catchUp
 	switch {
 	case !c.active() || !w.caller.waiting:
 		return
 	case c.state == catchUpSpilling && !w.buffer.empty():
-		batch, size := w.buffer.take(noLimit)
-		w.caller.batch = Batch{Action: Spill, Changes: batch.Changes, Through: w.caller.through}
+		changes, size := w.buffer.takeBytes(max(w.spec.Buffer/spillsPerBuffer, minSpill))
+		w.caller.batch = Batch{
+			Action: Spill, Changes: changes, Through: w.caller.through, LosesGround: w.pace.isDiskSlower(w.spec.Buffer),
+		}
 		w.caller.bytes = size
+		w.pace.spilledAt = now
 	case w.state == watchPaused && w.caller.through == c.limit():
 		c.state = catchUpReading
-		w.caller.batch = Batch{Action: Read, Through: w.buffer.ceiling}
+		w.caller.batch = Batch{Action: Read, Through: w.buffer.ceiling, LosesGround: c.lostScans >= maxLostScans}
 	default:
 		return
 	}
@@ -163,6 +208,8 @@ func (w *Watch) onSpillResult(d *Demand) {
 	case d.Failed:
 		b.lowerCeiling(c.next)
 		*c = catchUp{backoff: catchUpBackoff}
+	case d.Last && c.lostScans >= maxLostScans:
+		*c = catchUp{backoff: catchUpBackoff}
 	case d.Last:
 		*c = catchUp{}
 	}
@@ -170,7 +217,7 @@ func (w *Watch) onSpillResult(d *Demand) {
 }
 
 func (c *catchUp) fingerprint(h *sm.Hash) {
-	h.Uint(uint64(c.state)<<16 | uint64(c.backoff))
+	h.Uint(uint64(c.lostScans)<<24 | uint64(c.state)<<16 | uint64(c.backoff))
 	h.TS(c.next)
 	h.Int(c.nextSize)
 }

@@ -1,6 +1,7 @@
 package watch
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -139,9 +140,34 @@ func TestScansThatKeepBreakingOffEndACatchUp(t *testing.T) {
 		}
 		r.ticks(reportTicks)
 		require.Equal(t, "its temporary file", r.waiting(), name)
-		require.Equal(t, ports.Timestamp(19), r.finish(Read, Demand{Last: true}).Through, name)
-		require.False(t, r.catchUp.active(), name)
+		require.Equal(t, Batch{Action: Read, Through: 19, LosesGround: true}, r.finish(Read, Demand{Last: true}), name)
+		require.Equal(t, catchUp{backoff: catchUpBackoff}, r.catchUp, name)
 	}
+}
+
+func TestLostScansAreRepeatedFirstAndFewAtATime(t *testing.T) {
+	r := catchingUp(t, strings.Split("cdefghijklmnop", "")...)
+	const last = 15
+	for _, scans := range []int{scansAfterLoss, 1} {
+		r.rows(last, committed("p=4", 30))
+		r.finish(Spill, Demand{})
+		r.breakFeed(2, ports.CauseConnection)
+		r.breakFeed(1, ports.CauseConnection)
+		r.ticks(1)
+		require.Equal(t, scans, r.registeredSpans())
+		require.Contains(t, r.effects(), "register 15 ")
+	}
+	r.rows(last, initialized)
+	r.resolve(last, current)
+	r.ticks(maxBackoff)
+	require.Equal(t, last, r.registeredSpans())
+}
+
+func TestSpillsAreSmallerThanTheBuffer(t *testing.T) {
+	r, value := catchingUp(t), strings.Repeat("v", minSpill/2)
+	r.rows(1, committed("b="+value, 30), committed("c="+value, 30), committed("d="+value, 30))
+	require.Len(t, r.finish(Spill, Demand{}).Changes, 2)
+	require.Len(t, r.finish(Spill, Demand{}).Changes, 1)
 }
 
 func TestCatchUpDropsPrewritesThatExceedTheBuffer(t *testing.T) {

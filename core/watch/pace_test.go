@@ -27,3 +27,23 @@ func TestPaceNamesABufferAfterTwoLosingRounds(t *testing.T) {
 	require.Zero(t, round(6, 2, true))
 	require.Zero(t, round(1, 2, true), "the watch catches up, or its caller is slow")
 }
+
+func TestDiskIsComparedWithOrdinaryRounds(t *testing.T) {
+	const s, buffer = time.Second, 100
+	for name, test := range map[string]struct {
+		pace pace
+		want bool
+	}{
+		"a slow disk":            {pace{lastStartup: 3 * s, diskTime: 3 * s, spilled: 50}, true},
+		"a fast disk":            {pace{lastStartup: 3 * s, diskTime: 3 * s, spilled: 300}, false},
+		"too soon to tell":       {pace{diskTime: s, spilled: 10}, false},
+		"one early pause":        {pace{lastStartup: 9 * s, diskTime: 4 * s, spilled: 1}, false},
+		"most is stored":         {pace{lastStartup: 3 * s, diskTime: 75 * s, spilled: 1500}, false},
+		"rounds gain little":     {pace{lastStartup: 18 * s, diskTime: 15 * s, spilled: 100}, false},
+		"the disk loses ground":  {pace{lastStartup: 18 * s, diskTime: 25 * s, spilled: 100}, true},
+		"rounds lose still more": {pace{lastStartup: 90 * s, diskTime: 25 * s, spilled: 100}, false},
+	} {
+		test.pace.lastAdvance, test.pace.lag = 20*s, 400*s
+		require.Equal(t, test.want, test.pace.isDiskSlower(buffer), name)
+	}
+}

@@ -3,6 +3,7 @@ package watch
 import (
 	"bytes"
 	"iter"
+	"slices"
 
 	"github.com/tikvx/tikvx/ports"
 )
@@ -61,8 +62,8 @@ func (s *span) registered() bool { return s.state == spanScanning || s.state == 
 // spanList holds spans that cover the watched range. Element 0 is the first in key order.
 type spanList struct {
 	all []span
-	// free lists the indexes of unused elements. queue lists the indexes of the queued spans, oldest first; it may also
-	// name spans that have been joined since.
+	// free lists the indexes of unused elements. queue lists the indexes of the queued spans, in their order; it may
+	// also name spans that have been joined since.
 	free, queue []int
 	// byID maps the IDs of registrations and companions to the indexes of their spans.
 	byID map[registrationID]int `fp:"-"`
@@ -86,12 +87,17 @@ func (l *spanList) inOrder() iter.Seq2[int, *span] {
 	}
 }
 
+// enqueue queues span i. A span that has lost a scan goes first, because few spans are scanned until it has advanced.
 func (l *spanList) enqueue(i int) {
 	l.all[i].state = spanQueued
-	l.queue = append(l.queue, i)
+	if l.all[i].lostScans > 0 {
+		l.queue = slices.Insert(l.queue, 0, i)
+	} else {
+		l.queue = append(l.queue, i)
+	}
 }
 
-// dequeue returns the span that has been queued longest.
+// dequeue returns the first queued span.
 func (l *spanList) dequeue() (int, bool) {
 	for len(l.queue) > 0 {
 		i := l.queue[0]
