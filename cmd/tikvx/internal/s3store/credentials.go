@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/credentials/processcreds"
 	"github.com/aws/smithy-go/middleware"
 )
@@ -24,6 +25,13 @@ type credentials struct {
 
 // invalidate makes the next request load the credentials again.
 func (c *credentials) invalidate() { c.isStale.Store(true) }
+
+// areFixed reports whether the credentials come from environment variables, which nothing can renew.
+func (c *credentials) areFixed() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.source == config.CredentialsSourceName
+}
 
 // Retrieve implements [aws.CredentialsProvider].
 func (c *credentials) Retrieve(ctx context.Context) (aws.Credentials, error) {

@@ -2,6 +2,7 @@ package s3store
 
 import (
 	"context"
+	"errors"
 	"io"
 	"sync"
 )
@@ -10,7 +11,8 @@ import (
 const parallelRanges = 8
 
 // rangedDownload reads the start of a large object from its first response, and the rest in concurrent ranges of the
-// same version. If the first range fails, as when the service ignores Range, it reads on from the first response.
+// same version. If the first range fails, as when the service ignores Range, it reads on from the first response. If
+// the service ignores a later range, it requests the rest over one connection.
 type rangedDownload struct {
 	whole *download
 	// cancel ends the requests of the ranges. It is nil until they begin.
@@ -22,11 +24,14 @@ type rangedDownload struct {
 	requested int64
 }
 
-// objectRange is a range of an object. Its other fields are valid once done is closed.
+// objectRange is a range of an object. The fields after done are valid once that is closed.
 type objectRange struct {
+	offset         int64
 	done           chan struct{}
 	buffer, unread []byte
 	err            error
+	// isIgnored is set if the service has responded with something else than the range.
+	isIgnored bool
 }
 
 // Read implements [io.Reader].
@@ -41,6 +46,13 @@ func (d *rangedDownload) Read(p []byte) (int, error) {
 	}
 	r := d.queue[0]
 	<-r.done
+	if r.isIgnored {
+		d.dropRanges()
+		w.offset, w.maySkip = r.offset, true
+		w.retrier = w.store.newRetrier(w.retrier.op)
+		w.err = w.retrier.do(w.ctx, w.get)
+		return w.Read(p)
+	}
 	if r.err != nil {
 		return 0, r.err
 	}
@@ -81,7 +93,7 @@ func (d *rangedDownload) request(buffer []byte) {
 	if part.offset == w.size {
 		return
 	}
-	r := &objectRange{done: make(chan struct{}), buffer: buffer, unread: buffer[:part.size-part.offset]}
+	r := &objectRange{offset: part.offset, done: make(chan struct{}), buffer: buffer, unread: buffer[:part.size-part.offset]}
 	d.queue, d.requested = append(d.queue, r), part.size
 	d.fetching.Go(func() {
 		defer close(r.done)
@@ -90,6 +102,7 @@ func (d *rangedDownload) request(buffer []byte) {
 			defer part.Close()
 			_, r.err = io.ReadFull(part, r.unread)
 		}
+		r.isIgnored = errors.Is(r.err, errNoResume)
 	})
 }
 

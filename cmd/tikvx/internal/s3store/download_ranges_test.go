@@ -46,6 +46,11 @@ func readStart(ctx context.Context, t *testing.T, s *Store, n int) (io.ReadClose
 
 func isRanged(r *http.Request) bool { return r.Header.Get("Range") != "" }
 
+func rangeStart(r *http.Request) (offset int) {
+	_, _ = fmt.Sscanf(r.Header.Get("Range"), "bytes=%d-", &offset) // without a range it is 0
+	return offset
+}
+
 func TestLargeObjectIsFetchedOverSeveralConnections(t *testing.T) {
 	var ranges, unpinned atomic.Int64
 	allOpen, data := make(chan struct{}), randomBytes(largeSize)
@@ -159,6 +164,38 @@ func TestServiceWithoutRangesSendsTheWholeObject(t *testing.T) {
 	}
 }
 
+func TestDownloadContinuesAfterALaterRangeIsIgnored(t *testing.T) {
+	for _, ignored := range []int64{1, 100} {
+		var later atomic.Int64
+		data := randomBytes(largeSize)
+		s, _ := serveObject(t, data, func(w http.ResponseWriter, r *http.Request, next http.Handler) {
+			if rangeStart(r) > largeSize/2 && later.Add(1) <= ignored {
+				r.Header.Del("Range")
+			}
+			next.ServeHTTP(w, r)
+		})
+		body, _ := readStart(t.Context(), t, s, 100)
+		rest, err := io.ReadAll(body)
+		require.NoError(t, err)
+		require.Equal(t, data[100:], rest)
+		require.False(t, s.hasRanges.Load())
+	}
+}
+
+func TestTokenOfTheEnvironmentExpiresDuringADownload(t *testing.T) {
+	s, _ := serveObject(t, randomBytes(largeSize), func(w http.ResponseWriter, r *http.Request, next http.Handler) {
+		if rangeStart(r) > largeSize/2 {
+			reject(w, http.StatusBadRequest, "ExpiredToken")
+		} else {
+			next.ServeHTTP(w, r)
+		}
+	})
+	body, _ := readStart(t.Context(), t, s, 100)
+	_, err := io.ReadAll(body)
+	require.ErrorContains(t, err, "AWS_SESSION_TOKEN has expired")
+	require.Zero(t, waited(s))
+}
+
 func TestRangesNeverMixTwoVersions(t *testing.T) {
 	data := randomBytes(2 * largeSize)
 	old, newer := data[:largeSize], data[largeSize:]
@@ -187,9 +224,7 @@ func TestSilentRangesEndWithTheirDownload(t *testing.T) {
 		arriving.Add(parallelRanges - 1)
 		silent.Add(parallelRanges - 1)
 		s, _ := serveObject(t, randomBytes(largeSize), func(w http.ResponseWriter, r *http.Request, next http.Handler) {
-			var offset int
-			_, _ = fmt.Sscanf(r.Header.Get("Range"), "bytes=%d-", &offset)
-			switch {
+			switch offset := rangeStart(r); {
 			case offset < 100:
 				next.ServeHTTP(w, r)
 			case offset < 4000:

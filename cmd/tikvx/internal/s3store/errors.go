@@ -39,7 +39,7 @@ func (e *serviceError) Is(target error) bool {
 	return target == fs.ErrNotExist && e.code == "NoSuchKey" || target == fs.ErrPermission && isRefusal
 }
 
-// shorten reduces an error of the SDK to its cause. Only a [serviceError] keeps an identity.
+// shorten reduces an error of the SDK to its cause. Only a [serviceError] and errNoResume keep an identity.
 func shorten(op string, err error) error {
 	var answer smithy.APIError
 	var response *smithyhttp.ResponseError
@@ -48,6 +48,8 @@ func shorten(op string, err error) error {
 	switch {
 	case errors.As(err, &missing):
 		return missing.error
+	case errors.Is(err, errNoResume):
+		return fmt.Errorf("%s: %w", op, errNoResume)
 	case errors.As(err, &answer) && errors.As(err, &response):
 		return &serviceError{op, answer.ErrorCode(), answer.ErrorMessage(), response.HTTPStatusCode()}
 	case errors.As(err, &response) && response.HTTPStatusCode() >= http.StatusBadRequest: // such as a proxy's page
@@ -140,6 +142,12 @@ func (e *serviceError) kind() failureKind {
 		return transient
 	}
 	return permanent
+}
+
+// isExpiredToken reports whether a request's error says that its session token has expired.
+func isExpiredToken(err error) bool {
+	var answer *serviceError
+	return errors.As(err, &answer) && (answer.code == "ExpiredToken" || answer.code == "TokenRefreshRequired")
 }
 
 // mayRejectHeader reports whether a request's error may mean that the service lacks one of its headers.

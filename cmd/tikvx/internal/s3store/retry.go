@@ -93,6 +93,8 @@ func (r *retrier) backOff(ctx context.Context, cause error) error {
 	switch {
 	case kind == permanent || kind == denied || kind == mismatched && !r.hasExpired:
 		return err
+	case isExpiredToken(err) && s.credentials.areFixed():
+		return fmt.Errorf("%w; AWS_SESSION_TOKEN has expired, so start the command again with new credentials", err)
 	case s.FailsFast:
 		if r.failures >= s.firstAttempts || !r.mayRetryFirst(kind) {
 			s.outage.Store(&err)

@@ -58,7 +58,7 @@ func waited(s *Store) time.Duration { return time.Duration(s.clock.now().UnixNan
 func TestOnlyTheFailedRequestIsRepeated(t *testing.T) {
 	for name, fail := range map[string]interceptor{
 		"503": rejecting(503, "SlowDown"), "429": rejecting(429, "TooManyRequests"), "500": rejecting(500, "InternalError"),
-		"idle": rejecting(400, "RequestTimeout"), "token": rejecting(400, "ExpiredToken"), "reset": hangUp,
+		"idle": rejecting(400, "RequestTimeout"), "key": rejecting(403, "InvalidAccessKeyId"), "reset": hangUp,
 		"skew": rejecting(403, "RequestTimeTooSkewed"), "malformed": rejecting(502, "<hr>"),
 	} {
 		t.Run(name, func(t *testing.T) {
