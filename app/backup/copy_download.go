@@ -86,8 +86,9 @@ func (c *Copy) downloadFrom(first entry) error {
 	return err
 }
 
-// fetch downloads an object. It returns no file if the object has vanished since the listing. The caller closes the
-// file, also after an error. A wrong key is found at the start of the download.
+// fetch downloads an object. It returns no file if the object has vanished since the listing, also between two of
+// the store's requests for it. The caller closes the file, also after an error. A wrong key is found at the start of the
+// download.
 func (c *Copy) fetch(ctx context.Context, o Object) (*tempfile.File, error) {
 	if o.isEncrypted() && c.opts.Decrypt == nil {
 		return nil, ErrKey
@@ -111,6 +112,9 @@ func (c *Copy) fetch(ctx context.Context, o Object) (*tempfile.File, error) {
 	}
 	if source.err == nil {
 		_, _ = io.Copy(io.Discard, source) // source records the error
+	}
+	if errors.Is(source.err, fs.ErrNotExist) && ctx.Err() == nil {
+		return nil, file.Close()
 	}
 	if source.err == nil && file.Size() < o.Size { // not damage, which would make the reader skip the object
 		return file, fmt.Errorf("the download has %d of %d bytes", file.Size(), o.Size)
