@@ -113,9 +113,9 @@ func (c *copier) verifiedSize(ctx context.Context, e entry) int64 {
 	return size
 }
 
-// hasOwnFraming reports whether a file consists of the gzip streams that a run writes. A segment is one stream of
-// [compress]. A base may begin with the stream of its first line, and its rows may be cut into streams of
-// [dumpfile.MemberSize]. The checksum covers only the text, so an intact file can have any size.
+// hasOwnFraming reports whether a file consists of the gzip streams that a run writes. A base may begin with the
+// stream of its first line. The other text is one stream, or is cut into streams of [dumpfile.MemberSize].
+// The checksum covers only the text, so an intact file can have any size.
 func hasOwnFraming(ctx context.Context, dir fs.FS, e entry) bool {
 	file, err := dir.Open(e.name())
 	if err != nil {
@@ -132,7 +132,7 @@ func hasOwnFraming(ctx context.Context, dir fs.FS, e entry) bool {
 		if !ok || size == 0 {
 			return false
 		}
-		if _, err := source.Peek(1); err != nil || e.kind != baseKind || size != dumpfile.MemberSize {
+		if _, err := source.Peek(1); err != nil || size != dumpfile.MemberSize {
 			return errors.Is(err, io.EOF)
 		}
 	}

@@ -155,17 +155,17 @@ func (r *runner) encodeAgain(
 // read it, the size decides, and isRead is false. That size differs if another version of Go has compressed the object.
 func (c *copier) matches(ctx context.Context, o Object, write func(io.Writer) error) (isEqual, isRead bool, err error) {
 	if o.isEncrypted() {
-		isEqual, err = c.matchesEncrypted(o, write)
+		isEqual, err = c.matchesSize(o, write)
 		return isEqual, false, err
 	}
 	own, stored := sha256.New(), sha256.New()
-	file := countingWriter{w: io.Discard}
-	if err := compress(&file, func(w io.Writer) error { return write(io.MultiWriter(w, own)) }); err != nil {
+	if err := write(own); err != nil {
 		return false, false, err
 	}
 	body, err := c.Store.Open(ctx, o.Name)
 	if errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist) {
-		return file.size == o.Size, false, nil
+		isEqual, err = c.matchesSize(o, write)
+		return isEqual, false, err
 	} else if err != nil {
 		return false, false, err
 	}
@@ -178,15 +178,24 @@ func (c *copier) matches(ctx context.Context, o Object, write func(io.Writer) er
 	return err == nil && bytes.Equal(own.Sum(nil), stored.Sum(nil)), true, source.err // a damaged object differs
 }
 
-func (c *copier) matchesEncrypted(o Object, write func(io.Writer) error) (bool, error) {
-	if c.Encrypt == nil {
+// matchesSize reports whether an object has the size that its text has in either form of a segment.
+func (c *copier) matchesSize(o Object, write func(io.Writer) error) (bool, error) {
+	if o.isEncrypted() && c.Encrypt == nil {
 		return false, nil
 	}
-	object := countingWriter{w: io.Discard}
-	plain, err := c.Encrypt(&object)
-	if err != nil {
-		return false, err
+	for _, zip := range []func(io.Writer, func(io.Writer) error) error{c.r.newCompressor().compress, compress} {
+		object := countingWriter{w: io.Discard}
+		file, finish := io.Writer(&object), func() error { return nil }
+		if o.isEncrypted() {
+			plain, err := c.Encrypt(&object)
+			if err != nil {
+				return false, err
+			}
+			file, finish = plain, plain.Close
+		}
+		if err := errors.Join(zip(file, write), finish()); err != nil || object.size == o.Size {
+			return err == nil, err
+		}
 	}
-	err = errors.Join(compress(plain, write), plain.Close())
-	return err == nil && object.size == o.Size, err
+	return false, nil
 }

@@ -56,7 +56,7 @@ func (c *copier) put(ctx context.Context, o *Object, content io.Reader, size int
 
 // reader returns a reader of the run's files in dir, without a listing.
 func (r *runner) reader(dir fs.FS) *folder {
-	f := &folder{dir: dir, identity: r.identity, inexact: map[entry]app.KeyRange{}}
+	f := &folder{dir: dir, identity: r.identity, inexact: map[entry]app.KeyRange{}, log: r.log}
 	f.workers.Limit = r.parallel()
 	return f
 }

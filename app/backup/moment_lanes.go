@@ -3,9 +3,11 @@ package backup
 import (
 	"cmp"
 	"context"
+	"io/fs"
 	"maps"
 	"math"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"sync"
@@ -26,6 +28,13 @@ const (
 type lane struct {
 	reader folder
 	moment *moment
+}
+
+// read sorts the changes of a segment, and closes its file.
+func (l *lane) read(ctx context.Context, segment entry, file fs.File) error {
+	defer file.Close()
+	l.reader.dir = borrowedFile{file}
+	return l.reader.read(ctx, segment, l.moment.addChanges)
 }
 
 // collectInLanes concurrently sorts the changes of the segments that end by m.at, and returns the other segments. If a
@@ -85,17 +94,21 @@ func (f *folder) readInLanes(ctx context.Context, segments []entry, idle chan *l
 			return false, nil
 		}
 		l := <-idle
-		l.reader.dir, l.moment.added = borrowedFile{file}, i*linesPerSegment
+		l.moment.added = i * linesPerSegment
 		reading.Go(func() {
 			isIntact := false
 			defer func() {
-				if recover() != nil || !isIntact { // the serial read repeats a file's panic on the caller's goroutine
+				// The serial read repeats a file's panic on the caller's goroutine, but need not repeat another one.
+				if cause := recover(); cause != nil && f.log != nil {
+					f.log.Error("a concurrent read of a segment has panicked; the segments are read one at a time",
+						"file", s.name(), "panic", cause, "stack", string(debug.Stack()))
+				}
+				if !isIntact {
 					hasFailed.Store(true)
 				}
 				idle <- l
 			}()
-			defer file.Close()
-			isIntact = l.reader.read(ctx, s, l.moment.addChanges) == nil
+			isIntact = l.read(ctx, s, file) == nil
 		})
 	}
 	reading.Wait()

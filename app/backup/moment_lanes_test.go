@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"log/slog"
 	"maps"
 	"math/rand/v2"
 	"path/filepath"
@@ -271,6 +272,25 @@ func TestPanicOfAFileReachesTheCallerOfExport(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestPanicThatDoesNotRecurIsLogged(t *testing.T) {
+	files, _ := longFolder()
+	want, _, err := export(files, ExportOptions{})
+	require.NoError(t, err)
+	opened := 0
+	dir := faultyFolder{files, []string{segmentAt(2).name()}, func(f fs.File) (fs.File, error) {
+		opened++
+		if opened == 1 {
+			return panickingCloser{f}, nil
+		}
+		return f, nil
+	}}
+	var log strings.Builder
+	got, _, err := export(dir, ExportOptions{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	require.NoError(t, err)
+	require.Equal(t, want, got)
+	require.Regexp(t, "ERROR .*has panicked.*"+errIO.Error()+".*panickingCloser", log.String())
 }
 
 func TestChangesThatFitIntoMemoryNeedNoTemporaryFile(t *testing.T) {

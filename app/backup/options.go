@@ -56,7 +56,8 @@ type Options struct {
 	// not overlap, may come from any goroutine, and must return quickly.
 	OnProgress func(Progress)
 	// Parallel is the number of regions that a base reads concurrently, at most 64. The default is 8. It also limits the
-	// goroutines that compress a base, and those that inflate or parse one for a check, so a low value spares the host.
+	// goroutines that compress a base or a segment, and those that inflate or parse one for a check, so a low value
+	// spares the host.
 	Parallel int
 }
 
@@ -114,6 +115,8 @@ type ExportOptions struct {
 	Gzip bool
 	// TempDir is the directory for sorting the changes, which are encrypted there. The default is [os.TempDir].
 	TempDir string
+	// Logger, if not nil, gets each panic from which the export has recovered.
+	Logger *slog.Logger
 	// Confirm, if not nil, is called once before any base or segment is read. Its error ends the export.
 	Confirm func(ExportPlan) error
 	// OnProgress, if not nil, is called after each piece that is downloaded or written. Calls do not overlap, may come

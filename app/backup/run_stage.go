@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/tikvx/tikvx/app/dump"
-	"github.com/tikvx/tikvx/app/internal/dumpfile"
 	"github.com/tikvx/tikvx/app/internal/rangeread"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -45,7 +44,7 @@ func (r *runner) stageBase(ctx context.Context, at ports.Timestamp, m *stepMeter
 	var report dump.WriteReport
 	var head headWriter
 	size, err := stage(r.disk, baseAt(at).name(), func(file io.Writer) error {
-		return r.compressBase(file, func(rows io.Writer) (err error) {
+		return r.newCompressor().compress(file, func(rows io.Writer) (err error) {
 			head = headWriter{file: file, rows: rows}
 			report, err = r.dump(ctx, &memberWriter{w: &head, members: `,"job":"` + r.job + `"`}, at, m)
 			return err
@@ -59,17 +58,6 @@ func (r *runner) stageBase(ctx context.Context, at ports.Timestamp, m *stepMeter
 		r.log.Warn("the range also has raw keys, which are not backed up")
 	}
 	return stagedBase{at: at, checksum: report.Checksum, firstLine: head.line, keys: report.Keys, size: size}, err
-}
-
-// compressBase calls write with a writer that compresses into file, in concurrent gzip members.
-func (r *runner) compressBase(file io.Writer, write func(io.Writer) error) error {
-	workers := &dumpfile.Workers{Limit: r.parallel()}
-	defer workers.Wait()
-	rows := dumpfile.NewWriter(file, true, workers)
-	if err := write(rows); err != nil {
-		return err
-	}
-	return rows.Flush()
 }
 
 // parallel returns [Options].Parallel, or its default.

@@ -44,6 +44,7 @@ func (r *runner) openFolder() (*folder, error) {
 	f, err := openFolder(r.disk)
 	if err == nil {
 		f.workers.Limit = r.parallel()
+		f.log = r.log
 	}
 	return f, err
 }

@@ -11,6 +11,7 @@ import (
 	"math/rand/v2"
 	"runtime"
 	"slices"
+	"strings"
 	"testing"
 	"testing/fstest"
 
@@ -126,7 +127,7 @@ func TestWorkersOfARunAreBoundedByParallel(t *testing.T) {
 		r := runner{disk: newOSDisk(stored), opts: Options{Parallel: parallel}}
 		var file bytes.Buffer
 		members := 0
-		err := r.compressBase(&file, func(rows io.Writer) error {
+		err := r.newCompressor().compress(&file, func(rows io.Writer) error {
 			for ; file.Len() == 0; members++ {
 				_, _ = rows.Write(text) // a buffer does not fail
 			}
@@ -140,6 +141,42 @@ func TestWorkersOfARunAreBoundedByParallel(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, want, f.workers.Limit)
 		require.Equal(t, want, r.reader(r.disk).workers.Limit)
+	}
+}
+
+func TestWorkersCompressASegment(t *testing.T) {
+	simulate(t, sim.Config{}, func(w *world) {
+		w.opts.Range = app.PrefixRange([]byte("k"))
+		w.runOnce()
+		want := data{"k": strings.Repeat("v", dumpfile.MemberSize)}
+		w.write(want)
+		w.runOnce()
+		dir, members := w.disk.copy(), 0
+		for _, s := range w.listing().segments {
+			members = max(members, len(memberSizes(w, dir[s.name()].Data)))
+		}
+		require.Equal(w, 2, members)
+		got, _, err := export(dir, ExportOptions{})
+		w.NoErr(err)
+		require.Equal(w, want, got)
+	})
+}
+
+func TestSizeOfAnObjectMatchesInOneMemberOrSeveral(t *testing.T) {
+	c := copier{r: &runner{}, CopyOptions: &CopyOptions{Encrypt: scramble}}
+	write := func(w io.Writer) error {
+		_, err := w.Write(make([]byte, 2*dumpfile.MemberSize))
+		return err
+	}
+	for _, zip := range []func(io.Writer, func(io.Writer) error) error{compress, c.r.newCompressor().compress} {
+		file := countingWriter{w: io.Discard}
+		require.NoError(t, zip(&file, write))
+		for extra, want := range map[int64]bool{0: true, 1: false} {
+			o := Object{Name: "a.age", Size: file.size + int64(len(scrambleHeader)) + extra}
+			isEqual, _, err := c.matches(t.Context(), o, write)
+			require.NoError(t, err)
+			require.Equal(t, want, isEqual)
+		}
 	}
 }
 
@@ -164,7 +201,8 @@ func TestMembersOfABaseAreItsOwnFraming(t *testing.T) {
 		"an earlier release":  {base, [][]byte{head, zip(dumpfile.MemberSize + 1)}, true},
 		"other members":       {base, [][]byte{head, short, full}, false},
 		"an empty last one":   {base, [][]byte{head, full, zip(0)}, false},
-		"a segment in pieces": {segment, [][]byte{full, short}, false},
+		"a segment in pieces": {segment, [][]byte{full, short}, true},
+		"a segment in others": {segment, [][]byte{short, full}, false},
 	} {
 		dir := fstest.MapFS{test.entry.name(): {Data: slices.Concat(test.members...)}}
 		require.Equal(t, test.isOwn, hasOwnFraming(t.Context(), dir, test.entry), name)

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"os"
 	"time"
 
@@ -33,6 +34,7 @@ func newExportMonitor(t *target, folder fs.FS) *exportMonitor {
 // attach returns the options with the monitor's callbacks.
 func (m *exportMonitor) attach(opts backup.ExportOptions) backup.ExportOptions {
 	opts.OnProgress = m.show
+	opts.Logger = slog.New(noteHandler{streams: &m.t.streams})
 	opts.OnDamaged = func(file *backup.FileError) {
 		m.clear()
 		m.t.note("warning: %v; the export has used other files instead", file)

@@ -41,6 +41,11 @@ func NewWriter(out io.Writer, compress bool, workers *Workers) *Writer {
 	return &Writer{out: out, compress: compress, workers: workers, open: new(outputPiece)}
 }
 
+// Reset begins another output, and keeps the compressors. The workers must be idle.
+func (w *Writer) Reset(out io.Writer) {
+	w.out, w.open, w.queue, w.err = out, new(outputPiece), nil, nil
+}
+
 // Write implements [io.Writer].
 func (w *Writer) Write(text []byte) (n int, _ error) {
 	w.open.printRecords()
