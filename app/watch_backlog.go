@@ -98,8 +98,8 @@ const (
 	timestampsLen = 16
 	// readsPerMerge divides the sorter's memory into the size of one read.
 	readsPerMerge = 16
-	// runsPerMerge divides it into the size of one run. The feeds wait while a run is written, and are closed if that takes
-	// over two seconds.
+	// runsPerMerge divides it into the size of one run. The feeds wait while a run is written, and are closed if that
+	// takes over two seconds.
 	runsPerMerge = 4
 )
 

@@ -87,8 +87,8 @@ func (c *Copy) downloadFrom(first entry) error {
 }
 
 // fetch downloads an object. It returns no file if the object has vanished since the listing, also between two of
-// the store's requests for it. The caller closes the file, also after an error. A wrong key is found at the start of the
-// download.
+// the store's requests for it. The caller closes the file, also after an error. A wrong key is found at the start of
+// the download.
 func (c *Copy) fetch(ctx context.Context, o Object) (*tempfile.File, error) {
 	if o.isEncrypted() && c.opts.Decrypt == nil {
 		return nil, ErrKey

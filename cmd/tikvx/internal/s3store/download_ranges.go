@@ -93,7 +93,9 @@ func (d *rangedDownload) request(buffer []byte) {
 	if part.offset == w.size {
 		return
 	}
-	r := &objectRange{offset: part.offset, done: make(chan struct{}), buffer: buffer, unread: buffer[:part.size-part.offset]}
+	r := &objectRange{
+		offset: part.offset, done: make(chan struct{}), buffer: buffer, unread: buffer[:part.size-part.offset],
+	}
 	d.queue, d.requested = append(d.queue, r), part.size
 	d.fetching.Go(func() {
 		defer close(r.done)
