@@ -59,6 +59,9 @@ func (m model) stoppedJob(t *testing.T, bufferMiB int, down time.Duration) *job 
 	j.opts = backup.Options{Range: allKeys, Buffer: bufferMiB << 20 / scale, OnProgress: func(p backup.Progress) {
 		j.mu.Lock()
 		defer j.mu.Unlock()
+		if p.Segments > j.last.Segments {
+			j.hasSegment.Store(true)
+		}
 		j.last = p
 	}}
 	stop := j.start()

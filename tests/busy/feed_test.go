@@ -12,8 +12,8 @@ import (
 type feed struct {
 	c     *cluster
 	store ports.StoreID
-	// scans lists the registrations that wait for their scan, and live maps a region's number to its scanned one.
-	scans []ports.FeedRegistration
+	// scans lists the registrations that have not finished their scan, and live maps a region's number to its scanned one.
+	scans []scan
 	live  map[int]ports.FeedID
 	// budget is the time for scans that the store has left in this tick.
 	budget time.Duration
@@ -22,6 +22,13 @@ type feed struct {
 	tok   ports.Tok
 	sink  ports.Sink
 	ended bool
+}
+
+// scan is the scan of a registration. next is the number of its next commit, or 0 before it begins.
+type scan struct {
+	ports.FeedID
+	checkpoint ports.Timestamp
+	next       int64
 }
 
 // OpenFeed implements [ports.Feeder].
@@ -37,7 +44,7 @@ func (f *feed) deliver() {
 	if f.sink == nil || len(f.queue) == 0 && !f.ended {
 		return
 	}
-	event := ports.Event{Kind: ports.EventReply, Tok: f.tok, Now: f.c.Now()}
+	event := ports.Event{Kind: ports.EventReply, Tok: f.tok, Now: f.c.WallClient.Now()}
 	if f.ended {
 		event.Kind, event.Cause = ports.EventLost, ports.Cause{Kind: ports.CauseConnection}
 	} else {
@@ -60,7 +67,7 @@ func (f *feed) Register(r *ports.FeedRegistration) {
 	if r.Region == 0 { // a ping
 		f.queue = append(f.queue, ports.FeedEvent{FeedID: r.FeedID, Kind: ports.FeedRegionError})
 	} else if !bytes.Equal(r.Range.Start, r.Range.End) {
-		f.scans = append(f.scans, ports.FeedRegistration{FeedID: r.FeedID, Checkpoint: r.Checkpoint})
+		f.scans = append(f.scans, scan{FeedID: r.FeedID, checkpoint: r.Checkpoint})
 	}
 }
 
@@ -68,7 +75,7 @@ func (f *feed) Register(r *ports.FeedRegistration) {
 func (f *feed) Deregister(id ports.FeedID) {
 	f.c.mu.Lock()
 	defer f.c.mu.Unlock()
-	f.scans = slices.DeleteFunc(f.scans, func(r ports.FeedRegistration) bool { return r.FeedID == id })
+	f.scans = slices.DeleteFunc(f.scans, func(s scan) bool { return s.FeedID == id })
 	if region := f.c.index[id.Region]; f.live[region] == id {
 		delete(f.live, region)
 	}
@@ -76,6 +83,7 @@ func (f *feed) Deregister(id ports.FeedID) {
 
 // More implements [ports.Feed].
 func (f *feed) More(tok ports.Tok, sink ports.Sink) {
+	f.c.pass(inMachine)
 	f.c.mu.Lock()
 	defer f.c.mu.Unlock()
 	f.tok, f.sink = tok, sink

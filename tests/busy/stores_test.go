@@ -6,8 +6,11 @@ import (
 	"encoding/hex"
 	"fmt"
 	"math/rand/v2"
+	"runtime"
 	"slices"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -29,7 +32,7 @@ const (
 	scale = 64
 	// tick is the period in which the stores commit, scan and send.
 	tick = 50 * time.Millisecond
-	// A store runs scanSlots scans at a time. Each takes scanTime, and rowTime for each row. All scans together deliver at
+	// A store runs scanSlots scans in turns. Each takes scanTime, and rowTime for each row. All scans together deliver at
 	// most linkRate rows a second, in messages of messageRows.
 	scanSlots         = 6
 	scanTime, rowTime = 5 * time.Millisecond, 3 * time.Microsecond
@@ -52,11 +55,54 @@ type cluster struct {
 	index  map[ports.RegionID]int
 	first  []int64
 
+	// onPlace, if set, is called by each goroutine that passes a place.
+	onPlace atomic.Pointer[func(place)]
+	// hasSegment is set from the publication of a segment until its writer has passed afterSegment.
+	hasSegment atomic.Bool
+
 	mu    sync.Mutex
 	feeds []*feed
 	// next is the number of the next commit. rows counts the rows of all feeds, and inTransit the scanned rows that the
 	// network has yet to carry.
 	next, rows, inTransit int64
+}
+
+// place is where a goroutine can be measured. At the first two it can also be delayed.
+type place int
+
+const (
+	// inWatch is the wait of a watch's caller for the next batch, after it has sorted or processed the previous one.
+	inWatch place = iota
+	afterSegment
+	inMachine
+	inStores
+)
+
+func (c *cluster) pass(at place) {
+	if f := c.onPlace.Load(); f != nil {
+		(*f)(at)
+	}
+}
+
+// Now implements [ports.Timers]. It recognizes the places at which a goroutine holds no mutex.
+func (c *cluster) Now() ports.Instant {
+	switch {
+	case c.onPlace.Load() == nil:
+	case isCalledBy("(*watcher).next", 3):
+		c.pass(inWatch)
+	case c.hasSegment.Load() && isCalledBy("(*follower).cut", 32):
+		c.hasSegment.Store(false)
+		c.pass(afterSegment)
+	}
+	return c.WallClient.Now()
+}
+
+// isCalledBy reports whether a function is among the nearest callers of the caller.
+func isCalledBy(function string, depth int) bool {
+	var callers [32]uintptr
+	return slices.ContainsFunc(callers[:runtime.Callers(3, callers[:depth])], func(pc uintptr) bool {
+		return strings.HasSuffix(runtime.FuncForPC(pc-1).Name(), function)
+	})
 }
 
 var allKeys = app.PrefixRange([]byte("k/"))
@@ -90,6 +136,7 @@ func (m model) open(t *testing.T) *cluster {
 	stores.Go(func() {
 		for n := 0; t.Context().Err() == nil; n++ {
 			time.Sleep(tick)
+			c.pass(inStores)
 			c.step(n)
 		}
 	})
@@ -163,9 +210,8 @@ func (c *cluster) step(n int) {
 		f := c.feeds[(i+n)%len(c.feeds)]
 		f.budget = min(f.budget, 0) + scanSlots*tick
 		for len(f.scans) > 0 && f.budget > 0 && c.inTransit < link && (f.sink != nil || len(f.queue) == 0) {
-			rows := c.scan(f, f.scans[0])
-			f.scans = f.scans[1:]
-			f.budget -= scanTime + time.Duration(rows*scale)*rowTime
+			rows := c.scan(f)
+			f.budget -= time.Duration(rows*scale) * rowTime
 			c.inTransit += rows
 		}
 		if n%perSecond == int(f.store)*perSecond/c.stores%perSecond {
@@ -177,18 +223,30 @@ func (c *cluster) step(n int) {
 	}
 }
 
-// scan queues the commits of a region above a registration's checkpoint, and returns their number.
-func (c *cluster) scan(f *feed, r ports.FeedRegistration) int64 {
+// scan queues the next message of a feed's first scan, and returns the number of its commits. An unfinished scan then
+// waits for the others that are running.
+func (c *cluster) scan(f *feed) int64 {
+	s := f.scans[0]
+	region, step := c.index[s.Region], int64(c.regions)
+	if s.next == 0 {
+		s.next = c.before(s.checkpoint)/step*step + c.first[region]
+	}
 	var rows []ports.FeedRow
-	region, step := c.index[r.Region], int64(c.regions)
-	for j := c.before(r.Checkpoint)/step*step + c.first[region]; j < c.next; j += step {
-		if c.commitTS(j) > r.Checkpoint {
-			rows = append(rows, c.row(j, region))
+	for ; s.next < c.next && len(rows) < messageRows; s.next += step {
+		if c.commitTS(s.next) > s.checkpoint {
+			rows = append(rows, c.row(s.next, region))
 		}
 	}
-	for part := range slices.Chunk(append(rows, ports.FeedRow{Kind: ports.RowInitialized}), messageRows) {
-		f.queue = append(f.queue, ports.FeedEvent{FeedID: r.FeedID, Rows: part})
+	commits := int64(len(rows))
+	if s.next < c.next {
+		last := copy(f.scans, f.scans[1:min(scanSlots, len(f.scans))])
+		f.scans[last] = s
+	} else {
+		f.scans = f.scans[1:]
+		rows = append(rows, ports.FeedRow{Kind: ports.RowInitialized})
+		f.live[region] = s.FeedID
+		f.budget -= scanTime
 	}
-	f.live[region] = r.FeedID
-	return int64(len(rows))
+	f.queue = append(f.queue, ports.FeedEvent{FeedID: s.FeedID, Rows: rows})
+	return commits
 }
