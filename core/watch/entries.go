@@ -67,6 +67,9 @@ func (s *entries) find(c *Change) (p position, found bool) {
 	if s.empty() {
 		return p, false
 	}
+	if last := s.last(); compareChanges(&s.at(last).Change, c) < 0 { // a sorted backlog arrives in order
+		return position{last.chunk, last.index + 1}, false
+	}
 	for end := len(s.chunks) - 1; p.chunk < end; {
 		mid := (p.chunk + end) / 2
 		if chunk := s.chunks[mid]; compareChanges(&chunk[len(chunk)-1].Change, c) < 0 {
@@ -106,6 +109,11 @@ func (s *entries) add(e *entry) {
 func (s *entries) remove(p position) *entry {
 	e := s.at(p)
 	s.bytes -= e.size()
+	if first := s.chunks[0]; p == (position{}) && len(first) > 1 { // a batch need not move the other entries
+		first[0] = nil
+		s.chunks[0] = first[1:]
+		return e
+	}
 	s.chunks[p.chunk] = without(s.chunks[p.chunk], p.index)
 	if s.chunks[p.chunk] == nil {
 		s.chunks = without(s.chunks, p.chunk)
