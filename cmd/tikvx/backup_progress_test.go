@@ -25,7 +25,7 @@ func TestBackupExportNeedsRoomForWhatGoesToTMPDIR(t *testing.T) {
 		require.NoError(t, m.checkRoom(needed))
 		require.ErrorContains(t, m.checkRoom(needed-1), "set TMPDIR")
 	}
-	confirm := (&exportMonitor{isCopy: true}).attach(backup.ExportOptions{}).Confirm
+	confirm := (&exportMonitor{t: new(target), isCopy: true}).attach(backup.ExportOptions{}).Confirm
 	require.NoError(t, confirm(whole))
 	require.ErrorContains(t, confirm(backup.ExportPlan{DumpBytes: 1 << 60}), "need about 1048576.0 TiB, but")
 }
