@@ -39,7 +39,7 @@ func (w *watcher) adjustForFeed(p *WatchProgress, notices []watch.Notice) []watc
 		return notices
 	}
 	p.Lag = max(p.Lag+ts.Sub(p.Through, feed.Through()), 0)
-	if p.Waiting != waitingForLoop || c.driver.Now().Sub(feed.MovedAt()) > c.settings.timeout {
+	if p.Waiting != waitingForLoop || !feed.IsMoving(c.driver.Now(), c.settings.timeout) {
 		return notices
 	}
 	p.Waiting = ""

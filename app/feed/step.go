@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"sort"
 	"time"
@@ -26,7 +27,7 @@ func (f *feed) advance(ctx context.Context, changes []app.Change, end position) 
 				to = positionBefore(&changes[last])
 			}
 			err := f.timeStep(ctx, changes[first:last], to)
-			if last == smallest && last-first > 1 && isTransient(err) && errors.Is(err, context.DeadlineExceeded) {
+			if last == smallest && last-first > 1 && errors.As(err, new(timeoutError)) {
 				err = fmt.Errorf("one transaction's %d changes may need a lower MaxStep or a longer timeout: %w", last-first, err)
 			}
 			return err
@@ -47,21 +48,75 @@ func (f *feed) advance(ctx context.Context, changes []app.Change, end position) 
 // timeStep takes a step within its time, and sizes the next one: half as large after a failure, and twice as large if
 // that fits into the timeout.
 func (f *feed) timeStep(ctx context.Context, changes []app.Change, to position) error {
-	began, deadline := f.access.Driver().Now(), f.access.Deadline(ctx)
-	limit := deadline.Sub(began)
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	now := f.access.Driver().Now
+	timer := stepTimer{now: now, limit: f.access.Deadline(ctx).Sub(now())}
+	stepCtx, cancel := context.WithTimeout(ctx, 2*min(timer.limit, math.MaxInt64/2)) // for the lock, and for the work
 	defer cancel()
-	err := f.step(ctx, deadline, changes, to)
-	took := f.access.Driver().Now().Sub(began)
-	if err != nil && (took >= limit || ctx.Err() != nil) {
-		err = timeoutError{err, limit}
+	if !f.isRepeating {
+		f.progress.SetDue(f.access.Deadline(stepCtx))
+	}
+	err := f.step(stepCtx, &timer, changes, to)
+	if isLockWait(err) && !timer.isStarted && f.followRival(ctx) {
+		err = nil
+	}
+	f.progress.SetDue(0)
+	f.isRepeating = err != nil
+	if err != nil && (timer.left() <= 0 || timer.hasExpired) {
+		err = timeoutError{err, timer.limit}
 	}
 	if err != nil {
 		f.stepSize = max(len(changes)/2, 1)
-	} else if took < limit/2 {
+	} else if timer.isStarted && timer.left() > timer.limit/2 {
 		f.stepSize = min(max(f.stepSize, 2*len(changes)), f.opts.MaxStep)
 	}
 	return err
+}
+
+// stepTimer measures a step's time. It starts when the step has locked the record. If the wait for that lock counted, a
+// rival that keeps hanging could leave each step too little time.
+type stepTimer struct {
+	now   func() ports.Instant
+	limit time.Duration
+	began ports.Instant
+	// hasExpired is set if the function's context has ended before the function has returned.
+	isStarted, hasExpired bool
+}
+
+// start starts the timer, unless an earlier transaction of the step has done so.
+func (t *stepTimer) start() {
+	if !t.isStarted {
+		t.isStarted, t.began = true, t.now()
+	}
+}
+
+func (t *stepTimer) left() time.Duration {
+	if !t.isStarted {
+		return t.limit
+	}
+	return t.limit - t.now().Sub(t.began)
+}
+
+// commitLimit returns the [app.CommitWithin] that ends the heartbeats of a transaction with the step's time, even if
+// the function never returns. The extra second lets the function's context end first, although PD's clock advances in
+// ticks.
+func (t *stepTimer) commitLimit(txnBegan ports.Instant) app.TxnOption {
+	return app.CommitWithin(t.now().Sub(txnBegan) + min(max(t.left(), 0), 24*time.Hour) + time.Second)
+}
+
+// isLockWait reports whether a call has failed while it was waiting for another transaction's lock.
+func isLockWait(err error) bool {
+	var e *app.Error
+	return errors.As(err, &e) && e.Awaited.Holder != 0
+}
+
+// followRival adopts the stored position without the lock, and reports whether that position has moved.
+func (f *feed) followRival(ctx context.Context) bool {
+	stored, err := decode(f.db.Get(ctx, f.key))
+	if err != nil || stored.Created != f.Created || stored.source != f.source || !f.isBefore(stored.position) {
+		return false
+	}
+	f.adopt(stored)
+	return true
 }
 
 // timeoutError is the error of a step whose time is up. It is an outage, whatever the function has made of the end of
@@ -79,13 +134,6 @@ func (e timeoutError) Error() string {
 
 // Unwrap returns what the timeout of a call matches.
 func (timeoutError) Unwrap() []error { return []error{app.ErrUnavailable, context.DeadlineExceeded} }
-
-// commitLimit returns the [app.CommitWithin] that ends the heartbeats of a step's lock at its deadline, even if the
-// function never returns. The extra second lets the deadline come first, although PD's clock advances in ticks.
-func (f *feed) commitLimit(deadline ports.Instant) app.TxnOption {
-	left := deadline.Sub(f.access.Driver().Now())
-	return app.CommitWithin(min(max(left, 0), 24*time.Hour) + time.Second)
-}
 
 // stepEnd returns the end of a step of about size changes from first. The step has at most maxStep changes, and divides
 // only a transaction that has more.
@@ -110,26 +158,44 @@ func stepEnd(changes []app.Change, first, size, maxStep int) int {
 
 // step commits the effects of changes together with the new position. If the position has moved, by a rival or by a
 // commit with an unknown outcome, step only adopts it: the transaction's snapshot may lack the effects so far.
-func (f *feed) step(ctx context.Context, deadline ports.Instant, changes []app.Change, to position) error {
+func (f *feed) step(ctx context.Context, timer *stepTimer, changes []app.Change, to position) error {
 	var stored record
 	err := f.db.Update(ctx, func(ctx context.Context, tx *app.Txn) (err error) {
-		if err := tx.Configure(f.commitLimit(deadline)); err != nil {
-			return err
-		}
-		stored, err = f.lockRecord(ctx, tx)
+		began := timer.now()
+		lockCtx, cancel := context.WithTimeout(ctx, timer.left())
+		defer cancel()
+		stored, err = f.lockRecord(lockCtx, tx)
 		if err != nil || stored.position != f.position {
 			return err
 		}
-		if len(changes) > 0 {
-			if err := f.apply(ctx, tx, slices.Clone(changes)); err != nil {
-				return err
-			}
+		timer.start()
+		if err := tx.Configure(timer.commitLimit(began)); err != nil {
+			return err
+		}
+		if err := f.applyInTime(ctx, timer, tx, changes); err != nil {
+			return err
 		}
 		stored.position = to
 		return tx.Put(f.key, stored.encode())
 	}, app.Pessimistic())
 	if err == nil {
 		f.adopt(stored)
+	}
+	return err
+}
+
+// applyInTime calls the function, if there are changes. It fails if the function's context has ended, since the
+// function may then have left out some of its work.
+func (f *feed) applyInTime(ctx context.Context, timer *stepTimer, tx *app.Txn, changes []app.Change) error {
+	if len(changes) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, timer.left())
+	defer cancel()
+	err := f.apply(ctx, tx, slices.Clone(changes))
+	timer.hasExpired = ctx.Err() != nil || timer.left() <= 0
+	if err == nil && timer.hasExpired {
+		return context.DeadlineExceeded
 	}
 	return err
 }

@@ -3,6 +3,7 @@ package feed_test
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -225,6 +226,58 @@ func TestRivalTakesOverFromAFunctionThatIgnoresItsContext(t *testing.T) {
 		s.WaitFor(0, time.Hour)
 		require.Equal(s, 1, s.applied())
 	})
+}
+
+// Both processes repeat their steps at the same pace, so the healthy one always gets the lock after a long wait.
+func TestWaitForAHungRivalLeavesAStepItsTime(t *testing.T) {
+	simulate(t, sim.Config{FeedInterval: 5 * time.Second}, func(s *service) {
+		s.create()
+		s.Go("hung", func(ctx context.Context) error {
+			s.write(0, 1)
+			return runFor(ctx, s.Client("hung"), func(ctx context.Context, _ *app.Txn, _ []app.Change) error {
+				<-ctx.Done()
+				return ctx.Err()
+			}, s.opts, 2*time.Minute)
+		})
+		s.Go("healthy", func(ctx context.Context) error {
+			time.Sleep(10 * time.Second)
+			return runFor(ctx, s.db, func(ctx context.Context, tx *app.Txn, changes []app.Change) error {
+				select {
+				case <-ctx.Done():
+					return ctx.Err()
+				case <-time.After(35 * time.Second):
+					return s.apply(ctx, tx, changes)
+				}
+			}, s.opts, 2*time.Minute)
+		})
+		s.WaitFor(0, time.Hour)
+		require.Equal(s, 1, s.applied())
+	})
+}
+
+func TestSlowStepsOfRivalsOrWithADeadlineAreNoStall(t *testing.T) {
+	for _, hasDeadline := range []bool{false, true} {
+		simulate(t, sim.Config{FeedInterval: 5 * time.Second}, func(s *service) {
+			s.create()
+			s.writeEach(40)
+			s.slowDown(9 * time.Second)
+			for i := range 3 {
+				s.Go(fmt.Sprint("feed-", i), func(ctx context.Context) error {
+					time.Sleep(time.Duration(i) * 7 * time.Second)
+					if hasDeadline {
+						var cancel context.CancelFunc
+						ctx, cancel = context.WithTimeout(ctx, time.Hour)
+						defer cancel()
+					}
+					db := s.Client(fmt.Sprint("client-", i), app.WithLogger(slog.New(slog.NewTextHandler(s, nil))))
+					return runFor(ctx, db, s.apply, s.opts, 7*time.Minute)
+				})
+			}
+			s.WaitFor(0, time.Hour)
+			require.Equal(s, 40, s.applied())
+			require.NotContains(s, s.logged(), "does not move")
+		})
+	}
 }
 
 // A step may use all of the default timeout, or all the time until the deadline of Run.

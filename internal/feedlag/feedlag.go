@@ -15,6 +15,7 @@ import (
 type Progress struct {
 	through atomic.Uint64
 	movedAt atomic.Int64
+	dueAt   atomic.Int64
 	// failedAt is 0 unless the run has ended with an error.
 	failedAt atomic.Int64
 }
@@ -28,8 +29,13 @@ func (p *Progress) Move(through ports.Timestamp, now ports.Instant) {
 // Through returns the timestamp up to which all changes are applied.
 func (p *Progress) Through() ports.Timestamp { return ports.Timestamp(p.through.Load()) }
 
-// MovedAt returns the time of the last step.
-func (p *Progress) MovedAt() ports.Instant { return ports.Instant(p.movedAt.Load()) }
+// SetDue records when the first attempt at a step must end, or 0 once it has ended.
+func (p *Progress) SetDue(at ports.Instant) { p.dueAt.Store(int64(at)) }
+
+// IsMoving reports whether the last step has ended within the timeout before now, or the next one still has time.
+func (p *Progress) IsMoving(now ports.Instant, timeout time.Duration) bool {
+	return now < ports.Instant(p.dueAt.Load()) || now.Sub(ports.Instant(p.movedAt.Load())) <= timeout
+}
 
 // Fail marks a run that has ended with an error. It stays in its [Set] for keepFailed.
 func (p *Progress) Fail(now ports.Instant) { p.failedAt.Store(max(int64(now), 1)) }
