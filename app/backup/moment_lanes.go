@@ -30,6 +30,16 @@ type lane struct {
 	moment *moment
 }
 
+// newLane returns a lane for the changes of m. It inflates one gzip member at a time, since the lanes already use the
+// cores that they may, and members that are read ahead take memory.
+func (f *folder) newLane(m *moment) *lane {
+	l := &lane{moment: newMoment(m.base, m.at, m.keys, m.changes[0].Dir)}
+	l.reader.identity = f.identity
+	l.reader.inexact = map[entry]app.KeyRange{}
+	l.reader.workers.Limit = 1
+	return l
+}
+
 // read sorts the changes of a segment, and closes its file.
 func (l *lane) read(ctx context.Context, segment entry, file fs.File) error {
 	defer file.Close()
@@ -50,8 +60,7 @@ func (f *folder) collectInLanes(ctx context.Context, m *moment, segments []entry
 	idle := make(chan *lane, min(count, maxLanes, cmp.Or(f.workers.Limit, maxLanes), runtime.GOMAXPROCS(0)))
 	var sorters pairsort.Lanes
 	for range cap(idle) {
-		l := &lane{moment: newMoment(m.base, m.at, m.keys, m.changes[0].Dir)}
-		l.reader.identity, l.reader.inexact = f.identity, map[entry]app.KeyRange{}
+		l := f.newLane(m)
 		l.moment.changes[0].RunSize /= min(cap(idle), 2)
 		sorters = append(sorters, l.moment.changes[0])
 		idle <- l

@@ -293,6 +293,11 @@ func TestPanicThatDoesNotRecurIsLogged(t *testing.T) {
 	require.Regexp(t, "ERROR .*has panicked.*"+errIO.Error()+".*panickingCloser", log.String())
 }
 
+func TestLaneInflatesOneMemberAtATime(t *testing.T) {
+	l := new(folder).newLane(newMoment(entry{}, 0, app.KeyRange{}, ""))
+	require.Equal(t, 1, l.reader.workers.Limit)
+}
+
 func TestChangesThatFitIntoMemoryNeedNoTemporaryFile(t *testing.T) {
 	var b builder
 	files, _ := b.build("job", nil)
