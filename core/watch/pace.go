@@ -10,8 +10,8 @@ import (
 
 // pace detects a watch that cannot catch up. A round registers the whole range, and lasts until the ceiling is reached.
 // Nothing can be yielded before every span has advanced, so the lag grows in each round whose buffer holds the writes
-// of a shorter time than that takes. Like report, pace only informs the caller, and never affects
-// the machine's behaviour.
+// of a shorter time than that takes. Like report, pace only informs the caller, and never affects the machine's
+// behaviour.
 type pace struct {
 	// The current round began at the instant began, from the timestamp from.
 	began ports.Instant
@@ -24,10 +24,11 @@ type pace struct {
 	// lastStartup is the startup of the previous round, and lastAdvance is the time whose changes that round has yielded.
 	lastStartup, lastAdvance time.Duration
 	// In a catch-up, lag is the time whose changes are to be spilled. The caller has taken diskTime to store the first
-	// spilled bytes, and was given the latest [Spill] at spilledAt.
-	lag, diskTime time.Duration
-	spilled       float64
-	spilledAt     ports.Instant
+	// spilled bytes, and was given the latest [Spill] at spilledAt. diskTime omits longestSpill, because one pause says
+	// nothing about the disk's speed.
+	lag, diskTime, longestSpill time.Duration
+	spilled                     float64
+	spilledAt                   ports.Instant
 }
 
 // minDiskTime is the time that the caller may spend on storing changes before its speed is estimated.
@@ -61,7 +62,9 @@ func (p *pace) end(ceiling ports.Timestamp, buffer int) (needed int) {
 
 // noteSpill records that the caller has stored the latest [Spill], of the given size.
 func (p *pace) noteSpill(now ports.Instant, size int) {
-	p.diskTime += now.Sub(p.spilledAt)
+	took := now.Sub(p.spilledAt)
+	p.diskTime += min(took, p.longestSpill)
+	p.longestSpill = max(took, p.longestSpill)
 	p.spilled += float64(size)
 }
 
@@ -74,7 +77,7 @@ func (p *pace) isDiskSlower(buffer int) bool {
 	}
 	advance := p.lastAdvance.Seconds()
 	buffers, stored := p.lag.Seconds()/advance, p.spilled/float64(buffer)
-	perBuffer := p.diskTime.Seconds() / max(stored, 1) // one early pause must not count for each part of a buffer
+	perBuffer := p.diskTime.Seconds() / max(stored, 1) // early pauses must not count for each part of a buffer
 	perRound := (p.lastStartup + Tick).Seconds() / 2
 	return perBuffer*(buffers-stored) > perRound*buffers && (p.lastStartup < p.lastAdvance/2 || perBuffer > advance)
 }

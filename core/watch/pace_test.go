@@ -37,7 +37,7 @@ func TestDiskIsComparedWithOrdinaryRounds(t *testing.T) {
 		"a slow disk":            {pace{lastStartup: 3 * s, diskTime: 3 * s, spilled: 50}, true},
 		"a fast disk":            {pace{lastStartup: 3 * s, diskTime: 3 * s, spilled: 300}, false},
 		"too soon to tell":       {pace{diskTime: s, spilled: 10}, false},
-		"one early pause":        {pace{lastStartup: 9 * s, diskTime: 4 * s, spilled: 1}, false},
+		"early pauses":           {pace{lastStartup: 9 * s, diskTime: 4 * s, spilled: 1}, false},
 		"most is stored":         {pace{lastStartup: 3 * s, diskTime: 75 * s, spilled: 1500}, false},
 		"rounds gain little":     {pace{lastStartup: 18 * s, diskTime: 15 * s, spilled: 100}, false},
 		"the disk loses ground":  {pace{lastStartup: 18 * s, diskTime: 25 * s, spilled: 100}, true},

@@ -118,6 +118,13 @@ func TestSortingSurvivesPausesOfTheDisk(t *testing.T) {
 	require.Zero(t, o.warnings)
 }
 
+// Ordinary rounds are short here, so that the first pause alone takes longer than one of them.
+func TestOnePauseDoesNotPassForASlowDisk(t *testing.T) {
+	o := model{stores: 3, regions: 60, rate: 10_000}.watchOn(t, 5*time.Minute, pausingDisk())
+	require.Zero(t, o.warnings)
+	require.Less(t, o.rowsPerChange, 3.0)
+}
+
 func TestSlowDiskIsNotSlowerThanNoSorting(t *testing.T) {
 	rates := []int64{5_000}
 	if *flagFull {
