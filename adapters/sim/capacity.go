@@ -8,6 +8,7 @@ import (
 
 // Capacity limits the reads or the writes of each store. The store serves PerSecond requests a second, and rejects new
 // ones with ServerIsBusy while Queue requests wait. The zero value sets no limit, and a Queue of zero is unbounded.
+// Each key of a batch get after the first counts as a third of a request.
 //
 // As in TiKV, a full queue still accepts writes of high priority, ResolveLock, and raw writes that are not atomic. A
 // read evicts one of a lower priority. A request that has expired when its turn comes fails at no cost, but scans and

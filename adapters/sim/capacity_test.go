@@ -50,6 +50,17 @@ func TestCapacityQueuesReadsAndWritesApart(t *testing.T) {
 	s.requireServed(reads[2], 1)
 }
 
+func TestCapacityChargesForEachKeyOfABatchGet(t *testing.T) {
+	s := newSlowStore(t)
+	var keys [][]byte
+	for i := range 7 {
+		keys = append(keys, []byte{'a' + byte(i)})
+	}
+	s.requireServed(s.send(&ports.BatchGetRequest{Keys: keys[:1], TS: 1}), 1)
+	s.requireServed(s.send(&ports.BatchGetRequest{Keys: keys, TS: 1}), 3)
+	s.requireServed(s.send(&ports.RawBatchGetRequest{Keys: keys[:4]}), 2)
+}
+
 func TestCapacityEvictsReadsOfLowerPriority(t *testing.T) {
 	s := newSlowStore(t)
 	low := s.offer(3, anyGet(), ports.Header{Priority: ports.PriorityLow})

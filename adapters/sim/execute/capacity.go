@@ -21,12 +21,13 @@ import (
 //   - A read whose estimated wait exceeds its BusyThreshold is rejected at once. The threshold does not apply to
 //     writes.
 //
-// Unlike in TiKV, all requests cost the same, priorities are strict, and resource groups do not affect the order.
+// Each key of a BatchGet or RawBatchGet after the first costs a third of a request. Unlike in TiKV, all other requests
+// cost the same, priorities are strict, and resource groups do not affect the order.
 // Replication, TiFlash stores and administrative commands such as splits use no capacity. With StoreTimes, responses
 // report the time that the request has spent in the queue.
 type Capacity struct {
-	// PerSecond is the number of requests that the store serves in a second, one after another and whatever their size.
-	// The maximum is ten million.
+	// PerSecond is the number of requests that the store serves in a second, one after another. Batch gets of several
+	// keys count as more than one. The maximum is ten million.
 	PerSecond int
 	// Queue is the number of waiting requests from which the store rejects new ones. Zero means that it rejects none.
 	Queue int
@@ -34,6 +35,21 @@ type Capacity struct {
 
 // serviceTime returns the time that one request takes.
 func (c Capacity) serviceTime() time.Duration { return time.Second / time.Duration(c.PerSecond) }
+
+// keysPerRequest is the number of further keys of a batch get that cost as much as one request.
+const keysPerRequest = 3
+
+// timeFor returns the time that the store takes for a request.
+func (c Capacity) timeFor(req ports.Request) time.Duration {
+	keys := 1
+	switch q := req.(type) {
+	case *ports.BatchGetRequest:
+		keys = max(len(q.Keys), 1)
+	case *ports.RawBatchGetRequest:
+		keys = max(len(q.Keys), 1)
+	}
+	return c.serviceTime() + c.serviceTime()*time.Duration(keys-1)/keysPerRequest
+}
 
 // The reasons of ServerIsBusy for a full queue (src/storage/errors.rs: SCHEDULER_IS_BUSY; src/coprocessor/error.rs:
 // MaxPendingTasksExceeded).

@@ -116,7 +116,7 @@ func (q *queue) serveNext() {
 			continue
 		}
 		q.current = h
-		h.serviceTime = q.capacity.serviceTime()
+		h.serviceTime = q.capacity.timeFor(h.call.Request)
 		h.term = srv.leaderTerm(h) // nothing was proposed while the request waited
 		srv.Add(srv.Now().Add(h.serviceTime), q)
 	}
