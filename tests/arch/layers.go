@@ -78,10 +78,11 @@ var layers = []layer{
 	{name: "tempfile", folders: []string{"internal/tempfile"}, library: true},
 	{name: "safelog", folders: []string{"internal/safelog"}, library: true, api: true},
 	{name: "errscope", folders: []string{"internal/errscope"}, library: true},
+	{name: "merge", folders: []string{"internal/merge"}, imports: []string{"ports", "core"}, library: true},
 	{name: "app", folders: []string{"app"},
 		imports: []string{
 			"ports", "core", "textfile", "tuplecodec", "retrylog", "safelog", "diskspace", "tempfile", "errscope",
-			"barriers", "jsonbytes", "feedlag",
+			"barriers", "jsonbytes", "feedlag", "merge",
 		},
 		library: true, api: true},
 	{name: "table", folders: []string{"app/table"}, imports: []string{"ports", "app", "errscope", "tableformat"},

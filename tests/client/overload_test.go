@@ -70,7 +70,11 @@ func TestLargeOverloadKeepsGoodput(t *testing.T) {
 			t.Run(fmt.Sprint(work.name, size), func(t *testing.T) {
 				c, calls := capacityOf(size.perSecond, size.queue), float64(size.perSecond)/work.requests
 				s := newLoadedStore(t, sim.Config{RawKeys: work.name == "raw put", Reads: c, Writes: c})
-				l := s.load(s.clients("c", size.clients, work.mode...), work.call)
+				opts := work.mode
+				if size.perSecond < 1000 { // see TestMergedReadsOnlyDelayTheWindowOfATinyStore
+					opts = append(slices.Clip(opts), app.WithoutMergedReads())
+				}
+				l := s.load(s.clients("c", size.clients, opts...), work.call)
 				from := size.recoveredAt(work.mode)
 				to, goal, drain := from+5, work.goal, 3.0
 				if work.mode != nil && size.clients > 1 {
@@ -142,7 +146,8 @@ func (l *openLoad) checkOutcomes() {
 func TestOverloadIsReportedUntilItEnds(t *testing.T) {
 	var log bytes.Buffer
 	s := newLoadedStore(t, sim.Config{Reads: capacityOf(100, 2*time.Second)})
-	l := s.load(s.clients("c", 1, app.WithLogger(slog.New(slog.NewTextHandler(&log, nil)))), loadGet)
+	logger := app.WithLogger(slog.New(slog.NewTextHandler(&log, nil)))
+	l := s.load(s.clients("c", 1, logger, app.WithoutMergedReads()), loadGet) // merging would absorb much of the load
 	sent := map[string]bool{}
 	intercept(s.w, "c0", ports.VerbGet, func(x *sim.Exchange) { sent[string(x.Request.(*ports.GetRequest).Key)] = true })
 	var during app.StoreHealth

@@ -1,0 +1,41 @@
+package merge
+
+import (
+	"time"
+
+	"github.com/tikvx/tikvx/ports"
+)
+
+// memory is how long a store's lowest latency holds without being reached again, and how long an idle store is kept.
+const memory = 10 * time.Second
+
+// latency tells from a store's answers whether it has a queue.
+type latency struct {
+	// recent follows the quickest of the recent answers, the last of which came at answeredAt.
+	recent     time.Duration
+	answeredAt ports.Instant
+	// lowest is the latency without a queue. It was last seen at lowestAt.
+	lowest   time.Duration
+	lowestAt ports.Instant
+}
+
+// observe records an answer. alone means that no other get to the store was unanswered when its request was sent.
+//
+// Only such an answer replaces an old minimum, as after the path to the store has become longer. Otherwise a lasting
+// overload would come to count as the store's normal latency.
+func (l *latency) observe(now ports.Instant, took time.Duration, alone bool) {
+	took = max(took, 1)
+	l.recent, l.answeredAt = min(took, l.recent+(took-l.recent)/8), now
+	if l.lowest == 0 || took <= l.lowest || alone && now.Sub(l.lowestAt) > memory {
+		l.lowest, l.lowestAt = took, now
+	}
+}
+
+// patience returns how long a get may wait for others. It is positive only while the store has a queue, and is below
+// half of the time that a request spends in that queue. A store that has fallen silent has none.
+func (l *latency) patience(now ports.Instant) time.Duration {
+	if now.Sub(l.answeredAt) > l.recent {
+		return 0
+	}
+	return l.recent/2 - l.lowest
+}
