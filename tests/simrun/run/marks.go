@@ -135,6 +135,17 @@ const (
 	MarkFenced
 	MarkLeaseTakenOver
 	MarkLeasePruned
+	// Ends of a batch of merged gets: served at one timestamp or for several, a region error, or no response.
+	MarkMerged
+	MarkMergedMixed
+	MarkMergedRegionError
+	MarkMergedLost
+	// Reasons why a merged get is repeated alone.
+	MarkRepeatedNewer
+	MarkRepeatedAbsent
+	MarkRepeatedLocked
+	MarkRepeatedOldStore
+	MarkRepeatedBatch
 	// MarkIllness is the first of one mark per [load.Illness]: calls succeeded while a store was unhealthy.
 	MarkIllness
 	// MarkAdmin is the first of one mark per [load.AdminJob]: the job finished concurrently with a workload.
@@ -187,6 +198,9 @@ var markNames = [MarkIllness]string{
 	"commit before its prewrite", "version both scanned and committed live", "different prewrites during a scan",
 	"serializable commit", "conflict of a serializable commit",
 	"fenced write committed", "expired lease taken over", "expired lease pruned",
+	"gets merged at one timestamp", "gets merged across timestamps", "region error of merged gets", "merged gets lost",
+	"merged get repeated for a newer version", "merged get repeated for an absent key", "merged get repeated for a lock",
+	"merged get repeated for lack of a commit timestamp", "merged get repeated because its batch failed",
 }
 
 // String returns the mark's name.
