@@ -41,6 +41,8 @@ var (
 		{"view", workers, []int{256}},
 		{"view", requests, []int{256}},
 		{"view", service, []int{32, 256, 4096}},
+		{"view-16", service, []int{256}},
+		{"newest-get", service, []int{256}},
 		{"update", service, []int{32, 256}},
 	}
 	rawOperations = []operation{

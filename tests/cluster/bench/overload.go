@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"time"
 )
 
@@ -19,49 +20,69 @@ const (
 	// longReadQueue is the default of -read-queue under overload. Even a fast store's queue then outlasts the deadline.
 	longReadQueue = 100_000
 	// An overload has at most maxOverloadRounds rounds, which last overloadStretch times as long as other rounds.
-	maxOverloadRounds = 3
+	maxOverloadRounds = 5
 	overloadStretch   = 2.5
 	// The targets: the goodput as a share of the capacity, and the new connections in a second.
 	minGetGoodput, minWriteGoodput = 0.7, 0.6
 	maxConnections                 = 1
 )
 
-// compareOverload overloads a cluster of its own with gets and then with writes, and prints the results.
+// overloadGains has the targets for the goodput of an operation, as multiples of client-go's.
+var overloadGains = map[string]float64{"raw-get": 2, "view": 2, "view-16": 2, "update": 1.5}
+
+// compareOverload overloads clusters of its own with gets and with writes, and prints the results. If the flag -pd
+// names a cluster, it omits raw keys, which need a separate one.
 func compareOverload(ctx context.Context, root string, programs []executable, o options) error {
 	o.readQueue = cmp.Or(o.readQueue, longReadQueue)
 	o.rounds = min(o.rounds, maxOverloadRounds)
-	return withTarget(ctx, root, o, func(on target) error {
-		clients, stop, err := startAndLoad(ctx, programs[:2], "load", "-pd", on.pd)
-		if err != nil {
-			return err
-		}
-		defer stop()
-		var rows []row
-		for _, operation := range []string{"snapshot-get", "txn-put-fast"} {
-			r, err := measureOverload(clients, operation, o)
+	unmerged := programs[0]
+	unmerged.args = append(slices.Clip(unmerged.args), "-unmerged")
+	var rows []row
+	var servers string
+	measure := func(operations []string, args ...string) error {
+		return withTarget(ctx, root, o, func(on target) error {
+			list := []executable{programs[0], programs[1], unmerged}
+			clients, stop, err := startAndLoad(ctx, list, "load", append(args, "-pd", on.pd)...)
 			if err != nil {
 				return err
 			}
-			rows = append(rows, r)
-		}
-		fmt.Printf("At %d times the capacity, with deadlines of %v, on %s, beside client-go %s. Medians of %d rounds; %s.\n",
-			overloadFactor, o.deadline, on.name, clientGoVersion(programs[1].binary), o.rounds, machine())
-		printOverload(rows)
-		return nil
-	})
+			defer stop()
+			servers = on.name
+			for _, operation := range operations {
+				r, err := measureOverload(clients, operation, o)
+				if err != nil {
+					return err
+				}
+				rows = append(rows, r)
+			}
+			return nil
+		})
+	}
+	err := measure([]string{"snapshot-get", "view", "view-16", "txn-put-fast", "update"})
+	if err == nil && o.pd == "" {
+		err = measure([]string{"raw-get"}, "-raw")
+	}
+	if err != nil {
+		return err
+	}
+	fmt.Printf("At %d times the capacity, with deadlines of %v, on %s, beside client-go %s. Medians of %d rounds; %s.\n",
+		overloadFactor, o.deadline, servers, clientGoVersion(programs[1].binary), o.rounds, machine())
+	printOverload(rows)
+	return nil
 }
 
 // measureOverload measures one operation. Each round measures the capacity anew, since the machine's speed changes.
+// The clients are tikvx, client-go, and tikvx without merged reads.
 func measureOverload(clients []*program, operation string, o options) (row, error) {
 	var measured [2][]metrics
 	length := time.Duration(overloadStretch * o.seconds * float64(time.Second))
 	for range o.rounds {
-		capacity, err := measureCapacity(clients, operation, o)
+		capacity, err := measureCapacity([]*program{clients[2], clients[1]}, operation, o)
 		if err != nil {
 			return row{}, err
 		}
 		offer := fmt.Sprintf("offer %s %g %d %d", operation, overloadFactor*capacity, o.deadline, length)
-		for i, p := range clients {
+		for i, p := range clients[:2] {
 			f := metrics{Capacity: capacity}
 			if err := p.command(offer, &f); err != nil {
 				return row{}, err
@@ -95,10 +116,11 @@ func printOverload(rows []row) {
 	for _, r := range rows {
 		fmt.Printf("| %s | %.0f | %.2f | %.2f | %.2f | %.1f | %.1f |\n", r.operation, r.ours.Capacity,
 			r.ours.EarlyGoodput, r.ours.Goodput, r.peer.Goodput, r.ours.Connections, r.peer.Connections)
-		minGoodput := minWriteGoodput
-		if r.operation == "snapshot-get" {
-			minGoodput = minGetGoodput
+		minGoodput := minGetGoodput
+		if r.operation == "txn-put-fast" || r.operation == "update" {
+			minGoodput = minWriteGoodput
 		}
+		minGoodput = max(minGoodput, overloadGains[r.operation]*r.peer.Goodput)
 		if r.ours.Goodput < minGoodput || r.ours.Connections > maxConnections {
 			missed++
 		}

@@ -120,8 +120,20 @@ type budget struct {
 	met    bool
 }
 
+// mergedGains has the targets for the throughput of a service with 256 calls in flight, as multiples of client-go's.
+var mergedGains = map[string]float64{"raw-get": 2.5, "view": 2.5, "newest-get": 2.5, "view-16": 1.7, "update": 2}
+
 // budgets compares a row with the targets for its operation.
 func budgets(r row) []budget {
+	list := costBudgets(r)
+	if gain, ok := mergedGains[r.operation]; ok && r.callers == service && r.concurrency == 256 {
+		list = append(list, budget{"throughput", r.ours.Throughput >= gain*r.peer.Throughput})
+	}
+	return list
+}
+
+// costBudgets returns the budgets of a row that do not depend on merged reads.
+func costBudgets(r row) []budget {
 	cpu := r.ours.CPU / r.peer.CPU
 	oneKey := r.operation == "txn-put" || slices.Contains(limitOperations, r.operation)
 	switch {

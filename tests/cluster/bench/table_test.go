@@ -48,6 +48,18 @@ func TestServiceHasItsOwnBudgets(t *testing.T) {
 	}
 }
 
+func TestBusyGetsMustGainFromMerging(t *testing.T) {
+	for throughput, want := range map[float64]string{249: "missed: throughput", 250: "kept"} {
+		r := row{
+			operation: "raw-get", callers: service, concurrency: 256,
+			ours: metrics{Throughput: throughput}, peer: metrics{Throughput: 100, CPU: 100},
+		}
+		if got := verdict(r); got != want {
+			t.Errorf("%v calls a second: %q, want %q", throughput, got, want)
+		}
+	}
+}
+
 func TestSelectByOperationOrService(t *testing.T) {
 	for name, want := range map[string][]callers{"service": {service}, "raw-get": {workers, service}, "view": nil} {
 		var got []callers

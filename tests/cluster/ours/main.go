@@ -23,10 +23,14 @@ func main() {
 	raw := flag.Bool("raw", false, "the cluster has raw keys")
 	metrics := flag.Bool("metrics", false, "record Prometheus metrics, as client-go always does")
 	spread := flag.Bool("spread", false, "use tikvx.WithSpreadConnections")
+	unmerged := flag.Bool("unmerged", false, "use tikvx.WithoutMergedReads")
 	flag.Parse()
 	var options []tikvx.ClientOption
 	if *metrics {
 		options = append(options, tikvx.WithHooks(prometheus.New()))
+	}
+	if *unmerged {
+		options = append(options, tikvx.WithoutMergedReads())
 	}
 	if *spread {
 		options = append(options, tikvx.WithSpreadConnections())
@@ -54,10 +58,10 @@ func serve(pd, profile string, plan []byte, raw bool, options []tikvx.ClientOpti
 	}
 	defer stop()
 	if raw {
-		return measure.Serve(ctx, rawProgram(db.Raw()), os.Stdin, os.Stdout)
+		return measure.Serve(ctx, rawProgram(db.Raw(), dials), os.Stdin, os.Stdout)
 	}
 	return measure.Serve(ctx, measure.Program{
-		Load:      func(ctx context.Context) error { return load(ctx, db) },
+		Load:      func(ctx context.Context) error { return load(ctx, db, measure.LoadedKeys()) },
 		LoadTable: func(ctx context.Context) error { return loadTable(ctx, db) },
 		Prepare: func(ctx context.Context, name string) (measure.Operation, error) {
 			return prepare(ctx, db, name, plan)

@@ -10,11 +10,11 @@ import (
 	"github.com/tikvx/tikvx/tests/workload/measure"
 )
 
-func load(ctx context.Context, db *tikvx.Client) error {
+func load(ctx context.Context, db *tikvx.Client, keys measure.Loaded) error {
 	for first := 0; first < measure.Keys; first += 500 {
 		err := db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error {
 			for i := first; i < first+500; i++ {
-				if err := tx.Put(measure.Key(i), measure.Value()); err != nil {
+				if err := tx.Put(keys[i], measure.Value()); err != nil {
 					return err
 				}
 			}
@@ -25,6 +25,21 @@ func load(ctx context.Context, db *tikvx.Client) error {
 		}
 	}
 	return nil
+}
+
+// loadSpread writes the keys of several regions, unless they exist.
+func loadSpread(ctx context.Context, db *tikvx.Client, keys measure.Loaded) error {
+	if _, err := db.Get(ctx, keys[len(keys)-1]); !errors.Is(err, tikvx.ErrNotFound) {
+		return err
+	}
+	var splits [][]byte
+	for i := range measure.SpreadRegions {
+		splits = append(splits, keys[i*len(keys)/measure.SpreadRegions])
+	}
+	if _, err := db.Admin().SplitRegions(ctx, splits); err != nil {
+		return err
+	}
+	return load(ctx, db, keys)
 }
 
 func prepare(ctx context.Context, db *tikvx.Client, name string, plan []byte) (measure.Operation, error) {
@@ -50,6 +65,11 @@ func prepare(ctx context.Context, db *tikvx.Client, name string, plan []byte) (m
 		}, nil
 	case "view":
 		return viewOperation(db, keys), nil
+	case "view-16":
+		spread := measure.SpreadKeys()
+		return viewOperation(db, spread), loadSpread(ctx, db, spread)
+	case "newest-get":
+		return newestGetOperation(db, keys), nil
 	case "update":
 		return updateOperation(db), nil
 	case "txn-put":
@@ -61,18 +81,7 @@ func prepare(ctx context.Context, db *tikvx.Client, name string, plan []byte) (m
 	case "read-4-put":
 		return readAndPutOperation(db, keys, tikvx.TwoPhaseOnly()), nil
 	case "lock":
-		value := measure.Value()
-		return func(ctx context.Context, random *rand.Rand, worker int) error {
-			tx, err := db.Begin(ctx, tikvx.Pessimistic())
-			if err != nil {
-				return err
-			}
-			key := measure.OwnKey(random, worker)
-			if _, err := tx.Lock(ctx, [][]byte{key}); err != nil {
-				return err
-			}
-			return write(ctx, tx, key, value)
-		}, nil
+		return lockOperation(db), nil
 	case "batchget-100":
 		return func(ctx context.Context, random *rand.Rand, _ int) error {
 			_, err := db.SnapshotAt(ts).BatchGet(ctx, keys.Batch(random))
@@ -96,6 +105,14 @@ func prepare(ctx context.Context, db *tikvx.Client, name string, plan []byte) (m
 		}, nil
 	}
 	return nil, fmt.Errorf("unknown operation %q", name)
+}
+
+// newestGetOperation returns an operation that reads the newest value of one key.
+func newestGetOperation(db *tikvx.Client, keys measure.Loaded) measure.Operation {
+	return func(ctx context.Context, random *rand.Rand, _ int) error {
+		_, err := db.Get(ctx, keys.One(random))
+		return err
+	}
 }
 
 // viewOperation returns an operation that reads one key in a read-only transaction.
@@ -123,6 +140,22 @@ func updateOperation(db *tikvx.Client) measure.Operation {
 			}
 			return nil
 		})
+	}
+}
+
+// lockOperation returns an operation that locks and writes one key per transaction.
+func lockOperation(db *tikvx.Client) measure.Operation {
+	value := measure.Value()
+	return func(ctx context.Context, random *rand.Rand, worker int) error {
+		tx, err := db.Begin(ctx, tikvx.Pessimistic())
+		if err != nil {
+			return err
+		}
+		key := measure.OwnKey(random, worker)
+		if _, err := tx.Lock(ctx, [][]byte{key}); err != nil {
+			return err
+		}
+		return write(ctx, tx, key, value)
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 )
 
 // rawProgram returns the operations on raw keys.
-func rawProgram(raw *tikvx.Raw) measure.Program {
+func rawProgram(raw *tikvx.Raw, dials *measure.Dials) measure.Program {
 	keys, value := measure.LoadedKeys(), measure.Value()
 	put := func(view *tikvx.Raw) measure.Operation {
 		return func(ctx context.Context, random *rand.Rand, worker int) error {
@@ -30,6 +30,7 @@ func rawProgram(raw *tikvx.Raw) measure.Program {
 		},
 	}
 	return measure.Program{
+		Dials: dials,
 		Load: func(ctx context.Context) error {
 			pairs := make([]tikvx.KV, len(keys))
 			for i, key := range keys {

@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"math"
 	"math/rand/v2"
 	"os"
 
@@ -43,7 +44,7 @@ func serve(ctx context.Context, pd []string, plan []byte, raw bool) error {
 			return err
 		}
 		defer client.Close() //nolint:errcheck // the process ends
-		return measure.Serve(ctx, rawProgram(client), os.Stdin, os.Stdout)
+		return measure.Serve(ctx, rawProgram(client, dials), os.Stdin, os.Stdout)
 	}
 	client, err := txnkv.NewClient(pd)
 	if err != nil {
@@ -63,13 +64,19 @@ func prepare(client *txnkv.Client, name string, plan []byte) (measure.Operation,
 		return nil, err
 	}
 	keys := measure.LoadedKeys()
+	if name == "view-16" {
+		keys = measure.SpreadKeys()
+	}
 	switch name {
-	case "snapshot-get":
+	case "snapshot-get", "newest-get":
+		if name == "newest-get" {
+			ts = math.MaxUint64
+		}
 		return func(ctx context.Context, random *rand.Rand, _ int) error {
 			_, err := client.GetSnapshot(ts).Get(ctx, keys.One(random))
 			return err
 		}, nil
-	case "txn-get", "view":
+	case "txn-get", "view", "view-16":
 		return func(ctx context.Context, random *rand.Rand, _ int) error {
 			tx, err := client.Begin()
 			if err != nil {

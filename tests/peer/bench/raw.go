@@ -11,7 +11,7 @@ import (
 )
 
 // rawProgram returns the operations on raw keys.
-func rawProgram(raw *rawkv.Client) measure.Program {
+func rawProgram(raw *rawkv.Client, dials *measure.Dials) measure.Program {
 	keys, value := measure.LoadedKeys(), measure.Value()
 	put := func(ctx context.Context, random *rand.Rand, worker int) error {
 		return raw.Put(ctx, measure.OwnKey(random, worker), value)
@@ -29,6 +29,7 @@ func rawProgram(raw *rawkv.Client) measure.Program {
 		},
 	}
 	return measure.Program{
+		Dials: dials,
 		Prepare: func(_ context.Context, name string) (measure.Operation, error) {
 			if operations[name] == nil {
 				return nil, fmt.Errorf("unknown operation %q", name)

@@ -18,6 +18,18 @@ const (
 // Key returns the i-th loaded key.
 func Key(i int) []byte { return fmt.Appendf(nil, "bench/%08d", i) }
 
+// SpreadRegions is the number of regions that the keys of [SpreadKeys] are divided among.
+const SpreadRegions = 16
+
+// SpreadKeys returns a second set of [Keys] keys, in order.
+func SpreadKeys() Loaded {
+	keys := make(Loaded, Keys)
+	for i := range keys {
+		keys[i] = fmt.Appendf(nil, "spread/%08d", i)
+	}
+	return keys
+}
+
 // Loaded holds the loaded keys. They are built in advance, so that building them is not measured.
 type Loaded [][]byte
 
