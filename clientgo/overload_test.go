@@ -29,7 +29,7 @@ func TestEnvironmentSwitchesOverloadControl(t *testing.T) {
 				w.Go("reader", func(ctx context.Context) error {
 					ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 					defer cancel()
-					_, _ = c.Get(ctx, fmt.Append(nil, i%2)) // only the load matters
+					_, _ = c.BatchGet(ctx, [][]byte{fmt.Append(nil, i%2)}) // only the load matters; gets would be merged
 					return nil
 				})
 			}
