@@ -100,3 +100,27 @@ func TestGateKeepsItsLimitAndLeaksNoSlot(t *testing.T) {
 		require.Equal(t, len(r.backlog.resting), r.backlog.inFlight)
 	}
 }
+
+// A window that grows grants many claims at once. If each counted all the others, the throughput would seem doubled.
+func TestBurstOfGrantsDoesNotInflateTheThroughput(t *testing.T) {
+	const start = ports.Instant(time.Second)
+	g := NewGate(&sm.Knobs{})
+	w := &g.windows[sm.Reads]
+	w.size, w.neededAt = 100, start
+	claims, requests := make([]Ticket, 100), make([]Request, 100)
+	for i := range claims {
+		claims[i].Lane, claims[i].Region = sm.Reads, 1
+		g.Enter(start, &claims[i])
+	}
+	for i := range requests {
+		requests[i] = Request{Verb: ports.VerbGet, Region: 1, Budget: time.Second}
+		g.Send(start, &requests[i], &claims[i])
+	}
+	for i := range requests {
+		now := start.Add(time.Duration(i+1) * time.Millisecond)
+		g.Finish(&requests[i], &ports.Event{Kind: ports.EventReply, Now: now, Reply: &ports.GetReply{}})
+	}
+	w.neededAt = start.Add(100 * time.Millisecond)
+	w.endSample(w.neededAt, true)
+	require.InEpsilon(t, 1000, w.rate, 0.01)
+}
