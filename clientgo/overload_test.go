@@ -24,12 +24,12 @@ func TestEnvironmentSwitchesOverloadControl(t *testing.T) {
 			testutils.Simulate(w)
 			c, err := rawkv.NewClient(w.Context(), nil, config.Security{})
 			w.NoErr(err)
-			for i := range 300 {
-				time.Sleep(12 * time.Millisecond)
+			for i := range 900 { // five times the capacity, which is more than merged reads absorb
+				time.Sleep(4 * time.Millisecond)
 				w.Go("reader", func(ctx context.Context) error {
 					ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 					defer cancel()
-					_, _ = c.BatchGet(ctx, [][]byte{fmt.Append(nil, i%2)}) // only the load matters; gets would be merged
+					_, _ = c.Get(ctx, fmt.Append(nil, i%2, i)) // only the load matters
 					return nil
 				})
 			}

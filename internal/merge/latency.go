@@ -9,6 +9,10 @@ import (
 // memory is how long a store's lowest latency holds without being reached again, and how long an idle store is kept.
 const memory = 10 * time.Second
 
+// maxLatency is the latency above which no get is merged. It equals the highest latency at which a window aims (package
+// limit). Merging could hold a longer queue steady, so that no window appears, and lock holders would wait in it.
+const maxLatency = 250 * time.Millisecond
+
 // latency tells from a store's answers whether it has a queue.
 type latency struct {
 	// recent follows the quickest of the recent answers, the last of which came at answeredAt.
@@ -32,9 +36,10 @@ func (l *latency) observe(now ports.Instant, took time.Duration, alone bool) {
 }
 
 // patience returns how long a get may wait for others. It is positive only while the store has a queue, and is below
-// half of the time that a request spends in that queue. A store that has fallen silent has none.
+// half of the time that a request spends in that queue. A store that has fallen silent has none, nor has one
+// that is slower than maxLatency.
 func (l *latency) patience(now ports.Instant) time.Duration {
-	if now.Sub(l.answeredAt) > l.recent {
+	if now.Sub(l.answeredAt) > l.recent || l.recent > maxLatency {
 		return 0
 	}
 	return l.recent/2 - l.lowest

@@ -224,6 +224,25 @@ func TestBatchLeavesWhenThereIsRoomOrItIsFullOrDue(t *testing.T) {
 	require.Len(t, r.take(), 1)
 }
 
+func TestEachGetOfASentBatchCountsAsUnanswered(t *testing.T) {
+	r, unanswered := newQueuedRig(t, rawGet("k"))
+	_, batch := r.merge(slices.Repeat([]ports.Request{rawGet("a")}, 8)...)
+	require.True(t, r.admit(rawGet("b"), time.Minute).joined())
+	r.finish(unanswered...)
+	require.Empty(t, r.take())
+	r.reply(batch, &ports.RawBatchGetReply{}, nil)
+	require.Len(t, r.take(), 1)
+}
+
+func TestLongQueueIsLeftToTheOverloadControl(t *testing.T) {
+	for latency, merges := range map[time.Duration]bool{240 * ms: true, 260 * ms: false} {
+		r := newRig(t)
+		r.serve(1, ms)
+		r.serve(32, latency)
+		require.Equal(t, merges, slices.ContainsFunc(r.admitMany(9, rawGet("k")), (*call).joined), "%v", latency)
+	}
+}
+
 func TestUnlikeGetsShareNoBatch(t *testing.T) {
 	r, _ := newQueuedRig(t, getAt("k", 5))
 	require.True(t, r.admit(getAt("k", 5), time.Minute).joined())

@@ -54,7 +54,8 @@ type laneKey struct {
 	mixed  bool
 }
 
-// lane counts the unanswered requests of a laneKey. open is the batch that gathers behind them, or nil.
+// lane counts the unanswered gets of a laneKey, including each one in a sent batch. open is the batch that gathers
+// behind them, or nil.
 type lane struct {
 	unanswered int
 	open       *batch
@@ -74,7 +75,7 @@ func (t *Ticket) Finish(ev *ports.Event) {
 	s := t.store
 	s.mu.Lock()
 	s.lastSingle = ev.Now.Sub(t.sentAt)
-	s.finishAndUnlock(t, ev)
+	s.finishAndUnlock(t, 1, ev)
 }
 
 // isIdle reports whether the store has no gets, and has answered none for a long time.
@@ -147,7 +148,7 @@ func (s *store) penalize(key laneKey) {
 // seal ends the gathering of a batch, which the caller must send. s.mu must be held.
 func (s *store) seal(b *batch, now ports.Instant) {
 	key := b.ticket.key
-	s.lanes[key] = lane{unanswered: s.lanes[key].unanswered + 1}
+	s.lanes[key] = lane{unanswered: s.lanes[key].unanswered + len(b.gets)}
 	b.sealed = true
 	b.ticket.sentAt = now
 	b.due = b.firstDeadline()
@@ -167,18 +168,18 @@ func (s *store) finishBatch(b *batch, ev *ports.Event) bool {
 	if len(b.gets) > 1 && ev.Now.Sub(b.ticket.sentAt) > slowFactor*max(b.expected, s.lastSingle) {
 		s.debt += penalty * len(b.gets)
 	}
-	s.finishAndUnlock(&b.ticket, ev)
+	s.finishAndUnlock(&b.ticket, len(b.gets), ev)
 	return true
 }
 
-// finishAndUnlock records the end of a request, releases s.mu, and sends the batch that has waited for the request.
-func (s *store) finishAndUnlock(t *Ticket, ev *ports.Event) {
+// finishAndUnlock records the end of a request for n gets, releases s.mu, and sends the batch that has waited for it.
+func (s *store) finishAndUnlock(t *Ticket, n int, ev *ports.Event) {
 	now := cmp.Or(ev.Now, t.sentAt)
 	if ev.Kind == ports.EventReply && ev.Reply != nil && ev.Reply.Region() == nil {
 		s.latency.observe(now, now.Sub(t.sentAt), t.alone)
 	}
 	l := s.lanes[t.key]
-	l.unanswered--
+	l.unanswered -= n
 	s.lanes[t.key] = l
 	if l.open != nil && l.unanswered < s.merger.after {
 		s.seal(l.open, now)

@@ -110,21 +110,11 @@ func TestMergedReadsAbsorbAnOverload(t *testing.T) {
 // The overload control limits the store first, because the absent keys stop merging. Merging must take over afterwards.
 // Without it, the store would serve half of the calls.
 func TestMergedReadsTakeOverFromOverloadControl(t *testing.T) {
-	// A window keeps the latency near an eighth of the timeout. With 500 ms, eight batches of this slow store fit into
-	// that time only if they are small.
-	requireTakeOver(t, time.Second, 1560)
-	if !testing.Short() {
-		requireTakeOver(t, 500*time.Millisecond, 1200)
-	}
-}
-
-// requireTakeOver checks how many of the last 1600 calls succeed.
-func requireTakeOver(t *testing.T, timeout time.Duration, want int) {
 	cfg := sim.Config{Stores: 1, Reads: sim.Capacity{PerSecond: 200}}
 	runMerged(t, cfg, 1, func(w *simtest.World, db *tikvx.Client, seen *getTraffic) {
 		var served [8]int
 		limited := false
-		arriveAtRate(w, 12800, 400, timeout, func(ctx context.Context, i int) error {
+		arriveAtRate(w, 12800, 400, 500*time.Millisecond, func(ctx context.Context, i int) error {
 			k := i % mergedKeys
 			if i < 2400 {
 				k += mergedKeys
@@ -139,25 +129,10 @@ func requireTakeOver(t *testing.T, timeout time.Duration, want int) {
 			return err
 		})
 		t.Logf("served of each 1600 calls: %v; %+v", served, *seen)
-		if !limited || served[7] < want {
+		if !limited || served[7] < 1560 {
 			w.Errorf("%d of the last 1600 calls succeeded; the store had a window: %t", served[7], limited)
 		}
 	})
-}
-
-// Eight batches for each region take this store about as long as its callers have. Merging serves more calls at first,
-// so the window appears later.
-func TestMergedReadsOnlyDelayTheWindowOfATinyStore(t *testing.T) {
-	const capacity = 160
-	overload := func(opts ...tikvx.ClientOption) *openLoad {
-		s := newLoadedStore(t, sim.Config{Reads: capacityOf(capacity, 2*time.Second)})
-		l := s.load(s.clients("c", 1, opts...), loadGet).offer(capacity/2, 0, 1).offer(2*capacity, 1, 18)
-		s.finish()
-		return l
-	}
-	merged, unmerged := overload(), overload(tikvx.WithoutMergedReads())
-	require.Greater(t, merged.goodput(1, 13), unmerged.goodput(1, 13))
-	require.GreaterOrEqual(t, merged.goodput(13, 18), 0.9*capacity)
 }
 
 func TestMergedReadsSpareADistantStore(t *testing.T) {

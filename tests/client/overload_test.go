@@ -70,13 +70,7 @@ func TestLargeOverloadKeepsGoodput(t *testing.T) {
 			t.Run(fmt.Sprint(work.name, size), func(t *testing.T) {
 				c, calls := capacityOf(size.perSecond, size.queue), float64(size.perSecond)/work.requests
 				s := newLoadedStore(t, sim.Config{RawKeys: work.name == "raw put", Reads: c, Writes: c})
-				opts := work.mode
-				// For the small store, see TestMergedReadsOnlyDelayTheWindowOfATinyStore. With two reads at five times the
-				// capacity, some arrival times make the window overshoot, with or without merging. These do not without it.
-				if size.perSecond < 1000 || work.name == "read two" && size.factor == 5 {
-					opts = append(slices.Clip(opts), app.WithoutMergedReads())
-				}
-				l := s.load(s.clients("c", size.clients, opts...), work.call)
+				l := s.load(s.clients("c", size.clients, work.mode...), work.call)
 				from := size.recoveredAt(work.mode)
 				to, goal, drain := from+5, work.goal, 3.0
 				if work.mode != nil && size.clients > 1 {
@@ -148,8 +142,7 @@ func (l *openLoad) checkOutcomes() {
 func TestOverloadIsReportedUntilItEnds(t *testing.T) {
 	var log bytes.Buffer
 	s := newLoadedStore(t, sim.Config{Reads: capacityOf(100, 2*time.Second)})
-	logger := app.WithLogger(slog.New(slog.NewTextHandler(&log, nil)))
-	l := s.load(s.clients("c", 1, logger, app.WithoutMergedReads()), loadGet) // merging would absorb much of the load
+	l := s.load(s.clients("c", 1, app.WithLogger(slog.New(slog.NewTextHandler(&log, nil)))), loadGet)
 	sent := map[string]bool{}
 	intercept(s.w, "c0", ports.VerbGet, func(x *sim.Exchange) { sent[string(x.Request.(*ports.GetRequest).Key)] = true })
 	var during app.StoreHealth

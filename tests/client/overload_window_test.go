@@ -78,7 +78,7 @@ func TestOverloadWindowIsNotFilledByLongScans(t *testing.T) {
 // A burst creates a growing queue, and then a window, behind which several seconds of reads wait in the client.
 func TestOverloadServesTheReadsOfALockHolderFirst(t *testing.T) {
 	s := newLoadedStore(t, sim.Config{Reads: capacityOf(100, 0)})
-	clients := s.clients("c", 1, app.WithoutMergedReads()) // with merging the queue does not grow, and no window appears
+	clients := s.clients("c", 1)
 	s.load(clients, loadGet).offer(200, 0, 12).timeout = time.Minute
 	holders := s.load(clients, func(ctx context.Context, db *app.Client, n int) error {
 		return db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
