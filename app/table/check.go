@@ -22,7 +22,8 @@ const (
 // Check compares each declared index with the records, as r sees them, and changes nothing. It fails with [ErrCorrupt]
 // at the first entry that is wrong or missing, and with [ErrNotReady] if an index is not ready. The Key of the
 // [app.Error] is that of the entry, or of a record that cannot be decoded or indexed. Like [Table.Get], Check
-// returns another error than ErrCorrupt if the reader can see a mismatch in an intact table.
+// returns another error than ErrCorrupt if the reader can see a mismatch in an intact table. An entry of [Expiring]
+// that lies behind the position of [Table.Sweep] counts as wrong.
 //
 // Check scans the records and each index once, and compares sums of their hashes. If it finds damage, it looks up each
 // entry and each record to name the key, which is much slower. For a large table, protect the snapshot with
@@ -33,7 +34,14 @@ func (t *Table[R]) Check(ctx context.Context, r app.Reader) error {
 	}
 	var wanted []uint64
 	for i, ix := range t.indexes {
-		_, err := t.readReady(ctx, r, nil, ix)
+		var positions [][]byte
+		if ix.expires() {
+			positions = append(positions, ix.prefix)
+		}
+		pairs, err := t.readReady(ctx, r, positions, ix)
+		if err == nil && ix.expires() {
+			err = t.checkSwept(ctx, r, ix, pairs)
+		}
 		if err == nil && i == 0 {
 			wanted, err = t.sumRecords(ctx, r)
 		}

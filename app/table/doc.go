@@ -1,5 +1,5 @@
 // Package table stores typed records with secondary indexes, inside the caller's transactions and snapshots. An index
-// can be added, repaired and dropped while the service runs.
+// can be added, repaired and dropped while the service runs. Records can expire; see [Expiring].
 //
 // Declare the keys with package tuple, and say how a record gives its keys:
 //

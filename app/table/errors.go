@@ -76,16 +76,15 @@ func (t *Table[R]) undecodable(key []byte, cause error) error {
 	return e
 }
 
-// mismatch returns the error for an entry that, as r sees it, is wrong or missing.
-func (ix Index[R]) mismatch(r app.Reader, entry []byte) error {
+// mismatch returns the error for an entry that, as r sees it, is wrong or missing. fault says how.
+func (ix Index[R]) mismatch(r app.Reader, entry []byte, fault string) error {
 	if s, ok := r.(*app.Snapshot); ok && app.AccessOf(s).IgnoresLocks() {
-		e := misuse("reader", "the index %s does not match the records in a ReadCommitted snapshot, "+
-			"which can see part of a commit; omit that option", ix.name)
+		e := misuse("reader", "the index %s %s in a ReadCommitted snapshot, "+
+			"which can see part of a commit; omit that option", ix.name, fault)
 		e.Key = bytes.Clone(entry)
 		return e
 	}
-	e := newError(app.ErrAssertion, entry,
-		"corrupt data: the index %s does not match the records; call Build with Repair", ix.name)
+	e := newError(app.ErrAssertion, entry, "corrupt data: the index %s %s; call Build with Repair", ix.name, fault)
 	e.Err = ErrCorrupt
 	return e
 }

@@ -12,6 +12,7 @@ import (
 )
 
 // mistake is a planted bug: it replaces old by new in a file. The named search must then find a wrong index.
+// A name that begins with "Test" is that of another test, which must fail.
 type mistake struct{ name, search, file, old, new string }
 
 var mistakes = []mistake{
@@ -73,6 +74,14 @@ var mistakes = []mistake{
 		"only the first alias checked for its owner", "AliasesBesideBuild", "write.go",
 		"owner == nil ||", "owner == nil || i > 0 ||",
 	},
+	{"no bound at an expiry", "TestSearchRenewal", "../txn_commit.go", "t.commitLimit()", "t.commitOpts.within"},
+	{"a late bound", "TestExpiryIsExactToTheMillisecond", "../txn_expiry.go", "(expiry-1)", "(expiry)"},
+	{"no bound for a lock", "TestCommitIsBoundedByAnExpiry", "../txn_expiry.go", "s.Granted(key)", "false"},
+	{"a bound for each read", "TestCommitIsBoundedByAnExpiry", "../txn_expiry.go", "t.isSerializable()", "t.isLocking()"},
+	{"an expired owner kept", "TestExpiredRecordsAreAbsentWithoutASweep", "expiry.go", "<= c.now {", "< 0 {"},
+	{"an expired record stored", "TestSweepFindsALateEntry", "expiry.go", "return nil, nil // its", "_ = 0 // its"},
+	{"a hasty sweep", "TestSweepFindsALateEntry", "expiry_sweep.go", "now - tableformat.MaxAge.Milliseconds()", "now"},
+	{"a trusted entry", "TestSweepTrustsNoEntry", "expiry_sweep.go", "live != nil {", "false {"},
 }
 
 // With -protocols, each mistake is compiled into a copy of these tests, through an overlay. Otherwise the test only
@@ -85,16 +94,21 @@ func TestSearchesFindPlantedMistakes(t *testing.T) {
 			text := strings.ReplaceAll(string(source), "\r\n", "\n")
 			require.Equal(t, 1, strings.Count(text, m.old))
 			if *protocols {
-				require.Contains(t, m.searchIn(t, strings.Replace(text, m.old, m.new, 1)), "wrong index")
+				test, want := "TestSearch"+m.search, "wrong index"
+				if strings.HasPrefix(m.search, "Test") {
+					test, want = m.search, "--- FAIL: "+m.search
+				}
+				require.Contains(t, m.runIn(t, test, strings.Replace(text, m.old, m.new, 1)), want)
 			}
 		})
 	}
 }
 
-// searchIn returns the output of the mistake's search, which must fail, with source in place of its file.
-func (m mistake) searchIn(t *testing.T, source string) string {
+// runIn returns the output of a test, which must fail, with source in place of the mistake's file.
+func (m mistake) runIn(t *testing.T, test, source string) string {
 	dir := t.TempDir()
-	planted, overlay, binary := filepath.Join(dir, m.file), filepath.Join(dir, "overlay"), filepath.Join(dir, "test.exe")
+	planted := filepath.Join(dir, filepath.Base(m.file))
+	overlay, binary := filepath.Join(dir, "overlay"), filepath.Join(dir, "test.exe")
 	replacements, err := json.Marshal(map[string]any{"Replace": map[string]string{m.file: planted}})
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(overlay, replacements, 0o600))
@@ -102,7 +116,7 @@ func (m mistake) searchIn(t *testing.T, source string) string {
 	out, err := exec.Command("go", "test", "-c", "-vet=off", "-overlay", overlay, "-o", binary).CombinedOutput()
 	require.NoError(t, err, "%s", out)
 
-	search := exec.Command(binary, "-test.run", "^TestSearch"+m.search+"$")
+	search := exec.Command(binary, "-test.run", "^"+test+"$")
 	search.Dir, search.Env = dir, append(os.Environ(), "TMPDIR="+dir) // it writes a transcript and a picture
 	out, err = search.CombinedOutput()
 	require.Error(t, err, "the search has passed")

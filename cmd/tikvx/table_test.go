@@ -78,6 +78,12 @@ func TestTableListsIndexes(t *testing.T) {
 	require.Empty(t, p.list())
 }
 
+func TestTableListsThePositionOfASweep(t *testing.T) {
+	p := newPeopleTable(t, 1)
+	p.expect("", "put", "--key-format", "tuple", `("people", "\u00e9\x1b")`, `{"since":463267587949068289}`)
+	require.Contains(t, p.list(), "ready, optional | done, and swept until 202")
+}
+
 func TestTableDropsAnIndexDuringItsBuild(t *testing.T) {
 	p := newPeopleTable(t, 200)
 	// The reports follow the batch of the entries, and the two batches of the records.

@@ -83,8 +83,9 @@
 //
 // A thorough search ([Exhaust]) pauses tasks between steps, with these limits:
 //
-//   - A pause lasts at most an hour. It ends early to avoid the client's own timeouts, for example when a transaction
-//     with locks is ten minutes old.
+//   - A pause lasts at most an hour, or until a record of a table expires. It ends early to avoid the client's own
+//     timeouts, for example when a transaction with locks is ten minutes old.
+//   - The search fails if a record of a table expires in more than 400 days.
 //   - The search may skip the pauses right after a call returns. It tries them all if the test uses [World.Clock], or
 //     once one of the test's deadlines or timers has ended a call.
 //   - Inside an Update without a deadline, pauses end 35 s after its start. That leaves 5 s of its default timeout,

@@ -10,8 +10,9 @@ import (
 // thorough is the part of a [stepper] that only a search with Bounds.Thorough uses. Such a search has three further
 // kinds of moves: a pause, the end of a lease's pause, and the arrival of a late write.
 type thorough struct {
-	pauses pauses
-	leases []*heldLease
+	pauses  pauses
+	leases  []*heldLease
+	records recordExpiries
 	// sent has the writes that may become late, and late those that wait for their move.
 	sent, late []*sentWrite
 	// askedAt is the progress after which late writes were last offered while no task was held.

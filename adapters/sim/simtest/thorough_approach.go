@@ -22,7 +22,7 @@ type expiry struct {
 	of timerID
 }
 
-// timerID identifies the TTL of a raw key, the deadline of a task, or a lease.
+// timerID identifies the TTL of a raw key, the deadline of a task, a lease, or the expiry of a record.
 type timerID struct {
 	key   string
 	task  *actor
@@ -53,12 +53,12 @@ func (s *stepper) noteMasked(ends []expiry) {
 			p.ranks[e.of] = rank
 		}
 	}
+	last := s.w.sched.now().Add(s.reach())
 	for _, e := range ends {
 		masks := func(other expiry) bool {
 			return other.of.lease == nil && p.ranks[other.of] > p.ranks[e.of] && other.at < e.at.Add(approachMargin)
 		}
-		reachable := e.at <= s.w.sched.now().Add(longestJump)
-		if reachable && slices.ContainsFunc(ends, masks) {
+		if e.at <= last && slices.ContainsFunc(ends, masks) {
 			s.w.search.triggers |= onMaskedExpiry
 		}
 	}

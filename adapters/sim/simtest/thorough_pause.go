@@ -103,7 +103,7 @@ func (s *stepper) hasLongestJumpLeft() bool {
 // pauseLimit returns the last expiry that a pause can reach, and reports whether a task waits inside a call. A test
 // without deadlines does not expect a default timeout.
 func (s *stepper) pauseLimit() (last ports.Instant, waiting bool) {
-	last = s.w.sched.now().Add(longestJump)
+	last = s.w.sched.now().Add(s.reach())
 	for _, v := range s.state.snapshots {
 		if _, locking := s.state.isOpen(v); locking {
 			last = min(last, s.w.sched.now().Add(s.timeUntil(v.ts)+longestLocking))
@@ -133,13 +133,14 @@ func (s *stepper) timeUntil(ts ports.Timestamp) time.Duration {
 	return time.Duration(ts.Physical()-s.w.faults.network.PD.Physical()+1) * time.Millisecond
 }
 
-// expiries returns the future ends of the raw keys' TTLs and of the calls' deadlines, in ascending order. It omits the
-// deadlines of a task that only repeats itself, which could miss one after the other for ever.
+// expiries returns the future ends of the records, of the raw keys' TTLs and of the calls' deadlines, in ascending
+// order. It omits the deadlines of a task that only repeats itself, which could miss one after the other for ever.
 func (s *stepper) expiries() (ends []expiry) {
-	now := s.w.sched.now()
+	now, reach := s.w.sched.now(), s.reach()
+	ends = s.recordEnds()
 	add := func(left time.Duration, of timerID) {
 		if left > 0 {
-			ends = append(ends, expiry{now.Add(min(left, 2*longestJump)), of})
+			ends = append(ends, expiry{now.Add(min(left, 2*reach)), of})
 		}
 	}
 	s.w.sim.Engine().WalkRaw(func(_ int, key, _ []byte, expires uint64) {
