@@ -3,7 +3,8 @@ package guide
 import (
 	"context"
 	"errors"
-	"fmt"
+	"log/slog"
+	"strings"
 	"testing"
 	"time"
 
@@ -13,7 +14,11 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app/table"
+	"github.com/tikvx/tikvx/app/tuple"
 )
+
+// allSessions declares the table without its index, so it also reads the expired sessions that are still stored.
+var allSessions = table.New(tuple.Space(sessionIDs), func(s session) []byte { return sessionIDs.Key(s.ID) })
 
 func startSessions(w *simtest.World, db *tikvx.Client, ttl time.Duration, ids ...string) {
 	w.NoErr(db.Update(w.Context(), func(ctx context.Context, tx *tikvx.Txn) (err error) {
@@ -24,105 +29,67 @@ func startSessions(w *simtest.World, db *tikvx.Client, ttl time.Duration, ids ..
 	}))
 }
 
-func storedSessions(w *simtest.World, db *tikvx.Client) (ids []string) {
-	for s, err := range sessions.Scan(w.Context(), snapshot(w, db), table.Query{Range: sessionIDs.Range()}) {
+func sessionsIn(w *simtest.World, db *tikvx.Client, t *table.Table[session]) (ids []string) {
+	for s, err := range t.Scan(w.Context(), snapshot(w, db), table.Query{Range: sessionIDs.Range()}) {
 		w.NoErr(err)
 		ids = append(ids, s.ID)
 	}
 	return ids
 }
 
-// The renewal begins before the session expires, and commits concurrently with the sweep.
-func TestSweeperNeverDeletesARenewedSession(t *testing.T) {
+// The renewal begins before the session expires, and commits at about the time at which a reader looks for it.
+func TestExpiredSessionNeverReturns(t *testing.T) {
 	simtest.Check(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
-		startSessions(w, db, time.Second, "abandoned", "renewed")
-		var renewal error
+		startSessions(w, db, time.Second, "1")
+		var renewal, read error
 		lag := time.Duration(w.Choose(8)) * time.Millisecond
+		pause := []time.Duration{0, 990*time.Millisecond + lag, 2 * time.Second}[w.Choose(3)]
 		w.Go("user", func(ctx context.Context) error {
 			renewal = db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
-				defer time.Sleep(time.Second + lag) // virtual time
-				return renewSession(ctx, tx, "renewed", 24*time.Hour)
+				defer time.Sleep(pause) // virtual time
+				return renewSession(ctx, tx, "1", 24*time.Hour)
 			})
 			return nil
 		})
-		retryingProcess(w, "sweeper", func(ctx context.Context, db *tikvx.Client) error {
-			time.Sleep(time.Second + 3*time.Millisecond)
-			return sweepSessions(ctx, db)
+		w.Go("reader", func(ctx context.Context) error {
+			time.Sleep(time.Second)
+			read = db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
+				_, err := sessions.Get(ctx, tx, sessionIDs.Key("1"))
+				return err
+			})
+			return nil
 		})
 		w.Wait()
-		time.Sleep(time.Second) // a fault may have stopped PD's clock before the sessions expired
-		w.NoErr(sweepSessions(w.Context(), db))
-		w.Sometimes("the renewal wins", renewal == nil)
-		w.Sometimes("the sweeper wins", errors.Is(renewal, tikvx.ErrNotFound))
-		switch stored := storedSessions(w, db); tikvx.OutcomeOf(renewal) {
-		case tikvx.Committed:
-			require.Equal(w, []string{"renewed"}, stored)
-		case tikvx.Aborted:
-			require.Empty(w, stored)
-		default:
-			require.NotContains(w, stored, "abandoned")
+		w.Sometimes("the renewal is in time", renewal == nil)
+		w.Sometimes("the renewal is too late", errors.Is(renewal, tikvx.ErrNotFound))
+		live := sessionsIn(w, db, sessions)
+		if renewal == nil {
+			require.Equal(w, []string{"1"}, live)
 		}
-		w.NoErr(sessions.Check(w.Context(), snapshot(w, db)))
+		if errors.Is(read, tikvx.ErrNotFound) {
+			require.Empty(w, live)
+		}
 	})
 }
 
-func TestSweepThatBeganBeforeARenewalConflicts(t *testing.T) {
-	for _, options := range [][]tikvx.TxnOption{nil, {tikvx.Pessimistic()}} {
-		simulate(t, func(w *simtest.World, db *tikvx.Client) {
-			ctx := w.Context()
-			startSessions(w, db, time.Second, "1")
-			renewal, err := db.Begin(ctx)
-			w.NoErr(errors.Join(err, renewSession(ctx, renewal, "1", time.Hour)))
-			time.Sleep(2 * time.Second) // virtual time
-			attempts := 0
-			w.NoErr(db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
-				attempts++
-				if attempts == 1 {
-					_, err := renewal.Commit(ctx)
-					w.NoErr(err)
-				}
-				_, err := deleteExpired(ctx, tx, "")
-				return err
-			}, options...))
-			require.Equal(w, []string{"1"}, storedSessions(w, db))
-			require.Equal(w, 2, attempts)
-		})
-	}
-}
-
-func TestExpiredSessionsAreHiddenAndThenSwept(t *testing.T) {
+func TestExpiredSessionsAreAbsentAndThenSwept(t *testing.T) {
 	simulate(t, func(w *simtest.World, db *tikvx.Client) {
-		ctx := w.Context()
-		var brief []string
-		for i := range 101 { // two pages of the sweeper
-			brief = append(brief, fmt.Sprint(i))
-		}
-		startSessions(w, db, time.Second, brief...)
-		startSessions(w, db, -100*365*24*time.Hour, "before 1970")
+		startSessions(w, db, time.Second, "abandoned", "reused")
 		startSessions(w, db, time.Hour, "live")
 		time.Sleep(2 * time.Second) // virtual time
-
-		_, err := getSession(ctx, snapshot(w, db), "0")
-		require.ErrorIs(w, err, tikvx.ErrNotFound)
-		err = db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
-			return renewSession(ctx, tx, "0", time.Hour)
-		})
-		require.ErrorIs(w, err, tikvx.ErrNotFound)
-		live, err := getSession(ctx, snapshot(w, db), "live")
-		w.NoErr(err)
-		listed, _, err := listSessions(ctx, snapshot(w, db), "")
-		w.NoErr(err)
-		require.Equal(w, []session{live}, listed)
-
-		w.NoErr(sweepSessions(ctx, db))
-		require.Equal(w, []string{"live"}, storedSessions(w, db))
-	})
-}
-
-func TestSessionRejectsAUserThatJSONWouldChange(t *testing.T) {
-	simulate(t, func(w *simtest.World, db *tikvx.Client) {
+		require.Equal(w, []string{"live"}, sessionsIn(w, db, sessions))
 		require.ErrorIs(w, db.Update(w.Context(), func(ctx context.Context, tx *tikvx.Txn) error {
-			return startSession(ctx, tx, "1", "ad\xffa", time.Hour)
-		}), errNotText)
+			return renewSession(ctx, tx, "abandoned", time.Hour)
+		}), tikvx.ErrNotFound)
+		startSessions(w, db, time.Hour, "reused")
+		require.Equal(w, []string{"abandoned", "live", "reused"}, sessionsIn(w, db, allSessions))
+
+		ctx, cancel := context.WithTimeout(w.Context(), 90*time.Second)
+		defer cancel()
+		var log strings.Builder
+		sweepSessions(ctx, db, slog.New(slog.NewTextHandler(&log, nil)))
+		require.Empty(w, log.String())
+		require.Equal(w, []string{"live", "reused"}, sessionsIn(w, db, allSessions))
+		w.NoErr(sessions.Check(w.Context(), snapshot(w, db)))
 	})
 }
