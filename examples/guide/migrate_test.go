@@ -2,7 +2,10 @@ package guide
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"log/slog"
+	"strconv"
 	"testing"
 	"time"
 
@@ -106,27 +109,27 @@ func TestMigrationOvertakesABusyWriter(t *testing.T) {
 // A writer changes a record during each attempt. If it converts the record, the next attempt has less to write.
 func TestMigrationNeedsBusyWritersToStoreTheNewVersion(t *testing.T) {
 	for _, c := range []struct {
-		writer  func(*product) bool
+		writer  upgrader[product]
 		options []tikvx.TxnOption
 		want    error
 	}{
 		{toCents, nil, nil},
-		{func(*product) bool { return false }, nil, tikvx.ErrConflict},
+		{func(context.Context, *tikvx.Txn, *product) (bool, error) { return false, nil }, nil, tikvx.ErrConflict},
 		{toCents, []tikvx.TxnOption{tikvx.Serializable()}, tikvx.ErrConflict},
 	} {
 		simulate(t, func(w *simtest.World, db *tikvx.Client) {
 			stockProducts(w, db, 3)
-			upgrade := func(p *product) bool {
+			upgrade := func(ctx context.Context, tx *tikvx.Txn, p *product) (bool, error) {
 				if p.ID == 0 {
 					w.NoErr(db.Update(w.Context(), func(ctx context.Context, tx *tikvx.Txn) error {
 						return products.Update(ctx, tx, productIDs.Key(0), func(p *product) error {
-							c.writer(p)
 							p.Sold++
-							return nil
+							_, err := c.writer(ctx, tx, p)
+							return err
 						})
 					}))
 				}
-				return toCents(p)
+				return toCents(ctx, tx, p)
 			}
 			job := w.Client("job", tikvx.WithDefaultTimeout(time.Second), tikvx.WithTxnDefaults(c.options...))
 			require.ErrorIs(w, migrate(w.Context(), job, products, productIDs.Range(), upgrade, nil), c.want)
@@ -141,9 +144,9 @@ func TestMigrationNeedsBusyWritersToStoreTheNewVersion(t *testing.T) {
 func TestMigrationOfASlowPageTimesOut(t *testing.T) {
 	simulate(t, func(w *simtest.World, db *tikvx.Client) {
 		stockProducts(w, db, 2)
-		slow := func(p *product) bool {
+		slow := func(ctx context.Context, tx *tikvx.Txn, p *product) (bool, error) {
 			time.Sleep(35 * time.Second) // virtual time
-			return toCents(p)
+			return toCents(ctx, tx, p)
 		}
 		require.ErrorIs(w, migrate(w.Context(), db, products, productIDs.Range(), slow, nil), tikvx.ErrUnavailable)
 		ctx, cancel := context.WithTimeout(w.Context(), time.Hour)
@@ -158,7 +161,7 @@ func TestMigrationRereadsAPageAfterAConflictAndASplit(t *testing.T) {
 		result := simtest.Try(t, productRegions, 1, func(w *simtest.World, db *tikvx.Client) {
 			stockProducts(w, db, productCount)
 			ctx, disturbed, regions := w.Context(), false, 0
-			upgrade := func(p *product) bool {
+			upgrade := func(_ context.Context, tx *tikvx.Txn, p *product) (bool, error) {
 				if p.ID == 20 && !disturbed {
 					disturbed = true
 					w.NoErr(sell(ctx, db, 20))
@@ -168,7 +171,7 @@ func TestMigrationRereadsAPageAfterAConflictAndASplit(t *testing.T) {
 					_, err := db.Admin().SplitRegions(ctx, [][]byte{productIDs.Key(100), productIDs.Key(280)})
 					w.NoErr(err)
 				}
-				return toCents(p)
+				return toCents(ctx, tx, p)
 			}
 			job := w.Client("job", tikvx.WithTxnDefaults(options...))
 			w.NoErr(migrate(ctx, job, products, productIDs.Range(), upgrade, func(r tikvx.RangeReport) {
@@ -211,4 +214,67 @@ func TestMigrationNamesARecordThatCannotBeDecoded(t *testing.T) {
 		w.NoErr(migratePrices(ctx, db, noLog))
 		requireCents(w, db, productCount-1)
 	})
+}
+
+// The regions' pages conflict on the counter.
+func TestMigrationUpdatesACounterWithItsPages(t *testing.T) {
+	simulate(t, func(w *simtest.World, db *tikvx.Client) {
+		stockProducts(w, db, productCount)
+		ctx, counter, failure := w.Context(), []byte("converted"), errors.New("no exchange rate")
+		upgrade := func(ctx context.Context, tx *tikvx.Txn, p *product) (bool, error) {
+			if p.ID == 280 && failure != nil {
+				return false, failure
+			}
+			if changed, err := toCents(ctx, tx, p); !changed {
+				return false, err
+			}
+			n, err := parseCounter(tx.Get(ctx, counter))
+			return true, errors.Join(err, tx.Put(counter, []byte(strconv.Itoa(n+1))))
+		}
+		require.ErrorIs(w, migrate(ctx, db, products, productIDs.Range(), upgrade, nil), failure)
+		failure = nil
+		w.NoErr(migrate(ctx, db, products, productIDs.Range(), upgrade, nil))
+		requireCents(w, db, productCount)
+		converted, err := parseCounter(snapshot(w, db).Get(ctx, counter))
+		w.NoErr(err)
+		require.Equal(w, productCount, converted)
+	})
+}
+
+// The sessions expire in the order of their keys, and faster than a page can commit, for longer than the job's timeout.
+// The second one lives on, so that the page which always fails has a record that must not be left out.
+func TestMigrationOvertakesExpiringRecords(t *testing.T) {
+	const count, interval = 800, 10 * time.Millisecond
+	for _, option := range []tikvx.TxnOption{nil, tikvx.Pessimistic()} {
+		simulate(t, func(w *simtest.World, db *tikvx.Client) {
+			ctx := w.Context()
+			w.NoErr(db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
+				all := make([]session, count)
+				for i := range all {
+					all[i] = session{ID: fmt.Sprintf("%03d", i), User: "ADA"}
+					all[i].Expires = tx.StartTS().Time().Add(time.Duration(i) * interval)
+				}
+				all[1].Expires = time.Time{}
+				return sessions.Put(ctx, tx, all...)
+			}))
+			var slowed *tikvx.Txn
+			upgrade := func(_ context.Context, tx *tikvx.Txn, s *session) (changed bool, _ error) {
+				if tx != slowed {
+					slowed = tx
+					time.Sleep(20 * interval) // virtual time
+				}
+				changed = s.User != "ada"
+				s.User = "ada"
+				return changed, nil
+			}
+			job := w.Client("job", tikvx.WithDefaultTimeout(count*interval/2), tikvx.WithTxnDefaults(option))
+			require.NoError(w, migrate(ctx, job, sessions, sessionIDs.Range(), upgrade, nil), "%T", option)
+			live, _, err := sessions.Page(ctx, snapshot(w, db), table.Query{Range: sessionIDs.Range(), Limit: count})
+			w.NoErr(err)
+			require.Greater(w, len(live), count/3, "the migration has waited for the sessions to expire")
+			for _, s := range live {
+				require.Equal(w, "ada", s.User, s.ID)
+			}
+		})
+	}
 }
