@@ -3,6 +3,7 @@ package admin
 import (
 	"bytes"
 	"strings"
+	"time"
 
 	"github.com/tikvx/tikvx/core/backoff"
 	"github.com/tikvx/tikvx/core/fanout"
@@ -22,6 +23,8 @@ type InspectSpec struct {
 	MaxTS    ports.Timestamp
 	Limit    int
 	Deadline ports.Instant
+	// Patience, if not 0, is the timeout at a store that does not respond; see [route.Spec.GiveUpAfter].
+	Patience time.Duration
 }
 
 // Inspect is the root machine that reads locks or MVCC records from the region in which a range begins.
@@ -97,9 +100,9 @@ func (m *Inspect) step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	switch {
 	case m.state == inspectIdle && ev.Kind == ports.EventStart:
 		m.state = inspectRouted
-		m.call.Start(env, ev.Now, route.Spec{
-			Verb: m.spec.Verb, By: route.ByKey, Key: m.spec.Range.Start, Deadline: m.spec.Deadline,
-		}, out)
+		call := route.Spec{Verb: m.spec.Verb, By: route.ByKey, Key: m.spec.Range.Start, Deadline: m.spec.Deadline}
+		call.GiveUpAfter(ev.Now, m.spec.Patience)
+		m.call.Start(env, ev.Now, call, out)
 	case m.state == inspectRouted:
 		m.call.Step(env, ev, out)
 	}
@@ -222,6 +225,7 @@ func (s *InspectSpec) fingerprint(h *sm.Hash) {
 	h.TS(s.MaxTS)
 	h.Int(s.Limit)
 	h.Instant(s.Deadline)
+	h.Uint(uint64(s.Patience))
 }
 
 // String implements [sm.Machine].
