@@ -138,6 +138,12 @@ var operations = []operation{
 	{name: "RawDeleteRange", own: ports.VerbRawDeleteRange, raw: true, run: func(ctx context.Context, c *cluster) error {
 		return c.db.Raw().DeleteRange(ctx, all.Start, all.End)
 	}},
+	{name: "UnorderedPut", own: ports.VerbRawPut, raw: true, run: func(ctx context.Context, c *cluster) error {
+		return c.db.Raw(app.Unordered()).Put(ctx, keys[0], v)
+	}},
+	{name: "UnorderedDelete", own: ports.VerbRawDeleteRange, raw: true, run: func(ctx context.Context, c *cluster) error {
+		return c.db.Raw(app.Unordered()).DeleteRange(ctx, all.Start, all.End)
+	}},
 	{name: "RawChecksum", own: ports.VerbRawChecksum, raw: true, run: func(ctx context.Context, c *cluster) error {
 		return errOf(c.db.Raw().Checksum(ctx, all))
 	}},
