@@ -70,10 +70,10 @@ func TestFolderDoesNotInventTheLostHours(t *testing.T) {
 					w.requireVerdict(w.disk.copy(), shift(lost, 5*time.Second), nil)
 					w.requireExact(0)
 				}
-				_, _, err := export(w.disk.copy(), ExportOptions{At: lost})
+				_, _, err := export(w.disk.copy(), ExportOptions{At: lost, AcceptEarlier: true})
 				require.ErrorIs(w, err, ErrMismatch)
 				require.ErrorContains(w, err, w.progress().Job+` of the bucket "memory"`)
-				w.requireExport(ExportOptions{At: lost, AcceptMismatch: true}, morning)
+				w.requireExport(ExportOptions{At: lost, AcceptEarlier: true, AcceptMismatch: true}, morning)
 				w.requireVerdict(w.copied(store), lost, noon)
 				report, err := Changes(w.Context(), w.disk.copy(), ChangesOptions{}, func(Change) error { return nil })
 				w.NoErr(err)

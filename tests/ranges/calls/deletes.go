@@ -35,8 +35,18 @@ func deleteRaw(ctx context.Context, t *Target, r app.KeyRange) error {
 	return t.expectDeleted(ctx, r, err)
 }
 
+// insist repeats a removal that the barrier of an earlier call's backup or feed has blocked.
+func (t *Target) insist(remove func(*app.Admin) error) error {
+	err := remove(t.db.Admin())
+	if errors.Is(err, app.ErrBlocked) {
+		return remove(t.db.Admin().IgnoringBackups())
+	}
+	return err
+}
+
 func deleteVersions(ctx context.Context, t *Target, r app.KeyRange) error {
-	return t.expectDeleted(ctx, r, expectDone(t.db.Admin().DeleteRange(ctx, r)))
+	err := t.insist(func(a *app.Admin) error { return expectDone(a.DeleteRange(ctx, r)) })
+	return t.expectDeleted(ctx, r, err)
 }
 
 // destroy declares the range unused since the target's only GC round, which takes minutes.
@@ -44,7 +54,8 @@ func destroy(ctx context.Context, t *Target, r app.KeyRange) error {
 	if err := t.CollectGarbage(ctx); err != nil {
 		return err
 	}
-	return t.expectDeleted(ctx, r, t.db.Admin().DestroyRange(ctx, r, app.UnusedSince(t.collected)))
+	err := t.insist(func(a *app.Admin) error { return a.DestroyRange(ctx, r, app.UnusedSince(t.collected)) })
+	return t.expectDeleted(ctx, r, err)
 }
 
 // findArchivedKeyspace expects none, because the target has not archived any.
