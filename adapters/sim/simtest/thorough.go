@@ -12,7 +12,7 @@ import (
 type thorough struct {
 	pauses  pauses
 	leases  []*heldLease
-	records recordExpiries
+	records *recordExpiries
 	// sent has the writes that may become late, and late those that wait for their move.
 	sent, late []*sentWrite
 	// askedAt is the progress after which late writes were last offered while no task was held.

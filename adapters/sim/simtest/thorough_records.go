@@ -20,7 +20,7 @@ type recordExpiries struct {
 
 // OnRecordExpiry makes the expiry the end of a possible pause.
 func (p pacer) OnRecordExpiry(at int64) {
-	r := &p.s.records
+	r := p.s.records
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.set == nil {
@@ -32,7 +32,7 @@ func (p pacer) OnRecordExpiry(at int64) {
 // recordEnds returns the future expiries of records, in ascending order. It fails the run at one that is out of reach,
 // since the search would otherwise pass without having tried it.
 func (s *stepper) recordEnds() (ends []expiry) {
-	r := &s.records
+	r := s.records
 	r.mu.Lock()
 	all := slices.Sorted(maps.Keys(r.set))
 	r.mu.Unlock()
