@@ -4,6 +4,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -21,6 +22,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/embed"
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/feed"
 
 	metrics "github.com/tikvx/tikvx/adapters/prometheus"
 )
@@ -223,5 +225,16 @@ func runWorkload(m *metrics.Metrics, gather func() error) error {
 	if err := put(resolver); err != nil {
 		return err
 	}
-	return gather()
+	return duringFeed(ctx, resolver, gather)
+}
+
+// duringFeed calls gather in a step of a feed, because only a client that runs one reports its lag.
+func duringFeed(ctx context.Context, db *app.Client, gather func() error) error {
+	errGathered := errors.New("gathered")
+	step := func(context.Context, *app.Txn, []app.Change) error { return cmp.Or(gather(), errGathered) }
+	err := feed.Run(ctx, db, []byte("feed"), app.PrefixRange([]byte("a")), step, feed.Options{Existing: true})
+	if errors.Is(err, errGathered) {
+		return nil
+	}
+	return err
 }
