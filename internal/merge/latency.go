@@ -35,10 +35,10 @@ func (l *latency) observe(now ports.Instant, took time.Duration, alone bool) {
 	}
 }
 
-// patience returns how long a get may wait for others. It is positive only while the store has a queue, and is below
+// maxWait returns how long a get may wait for others. It is positive only while the store has a queue, and is below
 // half of the time that a request spends in that queue. A store that has fallen silent has none, nor has one
 // that is slower than maxLatency.
-func (l *latency) patience(now ports.Instant) time.Duration {
+func (l *latency) maxWait(now ports.Instant) time.Duration {
 	if now.Sub(l.answeredAt) > l.recent || l.recent > maxLatency {
 		return 0
 	}

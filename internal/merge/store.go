@@ -91,7 +91,7 @@ func (s *store) admit(hdr *ports.Header, g *get) (t Ticket, joined bool) {
 	s.mu.Lock()
 	key, allowed := s.chooseLane(hdr.Region.ID, g)
 	l := s.lanes[key]
-	wait := min(s.latency.patience(now), g.deadline.Sub(now)/deadlineShare)
+	wait := min(s.latency.maxWait(now), g.deadline.Sub(now)/deadlineShare)
 	if !allowed || l.unanswered < s.merger.after || wait <= 0 || l.open != nil && l.open.class != classOf(hdr, g) {
 		t = Ticket{store: s, key: key, sentAt: now, alone: len(s.lanes) == 0}
 		l.unanswered++
