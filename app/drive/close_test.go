@@ -231,19 +231,22 @@ func (s *panicVisitor) Visit(machine, _ string, kind ports.EventKind) {
 }
 
 // startWithPanic starts a driver that has s as its visitor and recovers from panics.
-func startWithPanic(s *panicVisitor) (*Driver, *fakePorts, *sharedLog) {
+func startWithPanic(s *panicVisitor, changes ...func(*Config)) (*Driver, *fakePorts, *sharedLog) {
 	var log sharedLog
 	d, f := startDriver(func(cfg *Config) {
 		cfg.LetPanic, cfg.Visitor = false, s
 		cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
+		for _, change := range changes {
+			change(cfg)
+		}
 	})
 	return d, f, &log
 }
 
 func TestPanicFailsOperation(t *testing.T) {
-	d, f, log := startWithPanic(&panicVisitor{machine: "toy", kind: ports.EventLost})
 	hooks := &brokenLog{}
-	d.cfg.Hooks = hooks
+	d, f, log := startWithPanic(&panicVisitor{machine: "toy", kind: ports.EventLost},
+		func(cfg *Config) { cfg.Hooks = hooks })
 	f.submit = func(r request) {
 		r.reply()
 		r.sink.Post(ports.Event{Kind: ports.EventLost, Tok: r.tok})

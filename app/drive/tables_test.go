@@ -98,10 +98,8 @@ func TestFactsReachAllTablesThatLearnThem(t *testing.T) {
 // Concurrent cache misses for the same region cause one PD query.
 func TestRegionLoadsAreShared(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, f := startDriver(nil)
+		d, f := startDriver(func(cfg *Config) { cfg.Placement = &slowPlacement{cfg.Placement.(*fakePorts)} })
 		f.submit = request.reply
-		slow := &slowPlacement{fakePorts: f}
-		d.cfg.Placement = slow
 		var done sync.WaitGroup
 		for range 20 {
 			done.Go(func() { get(t, d, rawPool(d), context.Background()) })
