@@ -11,6 +11,7 @@ import (
 // must not fail a call at a store that is merely slow:
 //
 //   - The first attempt gets the timeout of its command, and leaves time for a retry.
+//   - A write that is not retried has no later attempt with a longer timeout, so it gets up to two minutes at once.
 //   - The store is told an execution limit within that timeout. It drops a request that has waited for longer.
 //   - An attempt that has used up its timeout doubles the next one's. It also postpones a deadline that the client has
 //     set itself ([Spec.GiveUpAfter]), but never the caller's.
@@ -23,6 +24,8 @@ const (
 	minAttempt = 2 * time.Second
 	// onlyAttemptTimeout is the timeout of an indivisible request that is not retried. The deadline is its real limit.
 	onlyAttemptTimeout = 24 * time.Hour
+	// maxWriteTimeout limits the only attempt of a write, whose lost response must not hold up a patient caller for long.
+	maxWriteTimeout = 2 * time.Minute
 	// maxPostponement limits the total time of a call whose deadline is postponed, because a stuck store that responds
 	// to probes cannot be told from a slow one.
 	maxPostponement = 10 * time.Minute
@@ -46,8 +49,11 @@ func (s *Spec) isIndivisible() bool {
 // firstTimeout returns the timeout of the first attempt.
 func (s *Spec) firstTimeout(env *sm.Env, now ports.Instant) time.Duration {
 	timeout := env.Knobs.AttemptTimeout(s.Verb)
-	if s.Once && s.isIndivisible() {
+	switch {
+	case s.Once && s.isIndivisible():
 		timeout = onlyAttemptTimeout
+	case s.Once: // the caller needs the last quarter to find out whether the write was applied
+		timeout = max(timeout, min(leavingRetry(s.Deadline.Sub(now)), maxWriteTimeout))
 	}
 	if s.Timeout > 0 {
 		timeout = min(timeout, s.Timeout)

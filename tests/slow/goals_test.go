@@ -22,7 +22,7 @@ var accepted = map[string]time.Duration{
 	// A read's cleanup gets 5 s. The next call that meets a lock removes it.
 	"ScanAfterAsyncCrash/queue": 2500 * ms, "ScanAfterAsyncCrash/disk": 2500 * ms,
 	// A request that must not be repeated is unknown after its timeout.
-	"RawPut/*": 45 * sec, "RawDeleteRange/*": 45 * sec, "RawCompareAndSwap/*": 45 * sec, "RawPlugin/reads": 70 * sec,
+	"RawPlugin/reads": 70 * sec,
 	// These limits are not inevitable, but hardly any cluster is so slow for so long.
 	"Large/queue": 25 * sec, "LockAfterCrash/*": 25 * sec, "CommitAfterCrash/*": 45 * sec,
 	"GC/queue": 45 * sec, "GC/disk": 45 * sec, "Flashback/reads": 70 * sec,
