@@ -242,8 +242,7 @@ func measureRow(programs []*program, operation string, by callers, concurrency i
 			measured[i] = append(measured[i], f)
 		}
 	}
-	r.ours = medians(measured[0])
-	r.peer = medians(measured[1])
+	r.summarize(measured[0], measured[1])
 	r.limit = medians(measured[2])
 	return r, nil
 }

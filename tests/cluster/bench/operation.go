@@ -44,6 +44,7 @@ var (
 		{"view-16", service, []int{256}},
 		{"newest-get", service, []int{256}},
 		{"update", service, []int{32, 256}},
+		{"update-existing", service, []int{256}},
 	}
 	rawOperations = []operation{
 		{"raw-get", workers, []int{1, 32, 256}},

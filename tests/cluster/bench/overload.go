@@ -28,7 +28,7 @@ const (
 )
 
 // overloadGains has the targets for the goodput of an operation, as multiples of client-go's.
-var overloadGains = map[string]float64{"raw-get": 2, "view": 2, "view-16": 2, "update": 1.5}
+var overloadGains = map[string]float64{"raw-get": 2, "view": 2, "view-16": 2, "update-existing": 1.5}
 
 // compareOverload overloads clusters of its own with gets and with writes, and prints the results. If the flag -pd
 // names a cluster, it omits raw keys, which need a separate one.
@@ -58,7 +58,7 @@ func compareOverload(ctx context.Context, root string, programs []executable, o 
 			return nil
 		})
 	}
-	err := measure([]string{"snapshot-get", "view", "view-16", "txn-put-fast", "update"})
+	err := measure([]string{"snapshot-get", "view", "view-16", "txn-put-fast", "update-existing"})
 	if err == nil && o.pd == "" {
 		err = measure([]string{"raw-get"}, "-raw")
 	}
@@ -93,7 +93,9 @@ func measureOverload(clients []*program, operation string, o options) (row, erro
 				operation, p.name, f.Goodput, capacity, f.Connections)
 		}
 	}
-	return row{operation: operation, ours: medians(measured[0]), peer: medians(measured[1])}, nil
+	r := row{operation: operation}
+	r.summarize(measured[0], measured[1])
+	return r, nil
 }
 
 // measureCapacity returns the throughput of the faster client in a closed loop.
@@ -110,14 +112,14 @@ func measureCapacity(clients []*program, operation string, o options) (capacity 
 
 func printOverload(rows []row) {
 	fmt.Println("\n| operation | capacity, calls/s | goodput in the first 9 s | goodput afterwards | " +
-		"client-go's | new connections/s | client-go's |")
-	fmt.Println("|---|--:|--:|--:|--:|--:|--:|")
+		"client-go's | ratio | new connections/s | client-go's |")
+	fmt.Println("|---|--:|--:|--:|--:|--:|--:|--:|")
 	missed := 0
 	for _, r := range rows {
-		fmt.Printf("| %s | %.0f | %.2f | %.2f | %.2f | %.1f | %.1f |\n", r.operation, r.ours.Capacity,
-			r.ours.EarlyGoodput, r.ours.Goodput, r.peer.Goodput, r.ours.Connections, r.peer.Connections)
+		fmt.Printf("| %s | %.0f | %.2f | %.2f | %.2f | %s | %.1f | %.1f |\n", r.operation, r.ours.Capacity,
+			r.ours.EarlyGoodput, r.ours.Goodput, r.peer.Goodput, r.gain(), r.ours.Connections, r.peer.Connections)
 		minGoodput := minGetGoodput
-		if r.operation == "txn-put-fast" || r.operation == "update" {
+		if r.operation == "txn-put-fast" || r.operation == "update-existing" {
 			minGoodput = minWriteGoodput
 		}
 		minGoodput = max(minGoodput, overloadGains[r.operation]*r.peer.Goodput)

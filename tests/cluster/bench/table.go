@@ -44,6 +44,25 @@ type row struct {
 	callers           callers
 	concurrency       int
 	ours, peer, limit metrics
+	// gains has the ratio of ours to the peer's throughput in each round.
+	gains []float64
+}
+
+// summarize sets the row's results from the interleaved rounds of tikvx and its peer.
+func (r *row) summarize(ours, peer []metrics) {
+	r.ours, r.peer = medians(ours), medians(peer)
+	for i := range ours {
+		r.gains = append(r.gains, ours[i].Throughput/peer[i].Throughput)
+	}
+}
+
+// gain returns the ratio of the median throughputs, followed by the range of the rounds' ratios.
+func (r row) gain() string {
+	text := fmt.Sprintf("%.2f", r.ours.Throughput/r.peer.Throughput)
+	if len(r.gains) > 1 {
+		text += fmt.Sprintf(" (%.2f to %.2f)", slices.Min(r.gains), slices.Max(r.gains))
+	}
+	return text
 }
 
 func (r row) name() string {
@@ -78,7 +97,7 @@ func printMetrics(w io.Writer, label, name string, f metrics) {
 		label, name, f.Throughput, f.P50, f.CPU, f.Allocs, f.Bytes)
 }
 
-// printRatios prints the ratios to client-go, as a table for docs/reference/performance.md.
+// printRatios prints the ratios to client-go, as a table for docs/performance.md.
 func printRatios(w io.Writer, rows []row) {
 	fmt.Fprintln(w, "| operation | callers | in flight | throughput | median latency | CPU | allocations |"+
 		" client-go's allocations | baseline throughput | baseline CPU | target |\n|"+strings.Repeat("---|", 11))
@@ -90,8 +109,8 @@ func printRatios(w io.Writer, rows []row) {
 		if r.limit.Throughput > 0 {
 			limit = fmt.Sprintf("%.2f | %.2f", r.limit.Throughput/r.peer.Throughput, r.limit.CPU/r.peer.CPU)
 		}
-		fmt.Fprintf(w, "| `%s` | %v | %d | %.2f | %.2f | %.2f | %.0f | %.0f | %s | %s |\n",
-			r.operation, r.callers, r.concurrency, r.ours.Throughput/r.peer.Throughput, r.ours.P50/r.peer.P50,
+		fmt.Fprintf(w, "| `%s` | %v | %d | %s | %.2f | %.2f | %.0f | %.0f | %s | %s |\n",
+			r.operation, r.callers, r.concurrency, r.gain(), r.ours.P50/r.peer.P50,
 			r.ours.CPU/r.peer.CPU, r.ours.Allocs, r.peer.Allocs, limit, verdict(r))
 	}
 	fmt.Fprintln(w)
@@ -121,7 +140,9 @@ type budget struct {
 }
 
 // mergedGains has the targets for the throughput of a service with 256 calls in flight, as multiples of client-go's.
-var mergedGains = map[string]float64{"raw-get": 2.5, "view": 2.5, "newest-get": 2.5, "view-16": 1.7, "update": 2}
+var mergedGains = map[string]float64{
+	"raw-get": 2.5, "view": 2.5, "newest-get": 2.5, "view-16": 1.7, "update-existing": 2,
+}
 
 // budgets compares a row with the targets for its operation.
 func budgets(r row) []budget {

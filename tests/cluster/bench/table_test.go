@@ -95,3 +95,12 @@ func TestRefuseOptions(t *testing.T) {
 		}
 	}
 }
+
+func TestGainShowsTheRangeOfTheRounds(t *testing.T) {
+	var r row
+	r.summarize([]metrics{{Throughput: 300}, {Throughput: 100}, {Throughput: 200}},
+		[]metrics{{Throughput: 100}, {Throughput: 80}, {Throughput: 100}})
+	if got, want := r.gain(), "2.00 (1.25 to 3.00)"; got != want {
+		t.Errorf("%q, want %q", got, want)
+	}
+}

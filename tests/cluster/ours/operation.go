@@ -71,7 +71,9 @@ func prepare(ctx context.Context, db *tikvx.Client, name string, plan []byte) (m
 	case "newest-get":
 		return newestGetOperation(db, keys), nil
 	case "update":
-		return updateOperation(db), nil
+		return updateOperation(db, measure.OwnPair), nil
+	case "update-existing":
+		return updateOperation(db, keys.Pairs()), nil
 	case "txn-put":
 		return putOperation(db, measure.Value(), tikvx.TwoPhaseOnly()), nil
 	case "txn-put-fast":
@@ -126,11 +128,11 @@ func viewOperation(db *tikvx.Client, keys measure.Loaded) measure.Operation {
 }
 
 // updateOperation returns an operation that reads and writes two keys per transaction.
-func updateOperation(db *tikvx.Client) measure.Operation {
+func updateOperation(db *tikvx.Client, pairs measure.PairSource) measure.Operation {
 	value := measure.Value()
 	return func(ctx context.Context, random *rand.Rand, worker int) error {
 		return db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
-			for _, key := range measure.OwnPair(random, worker) {
+			for _, key := range pairs(random, worker) {
 				if _, err := tx.Get(ctx, key); err != nil && !errors.Is(err, tikvx.ErrNotFound) {
 					return err
 				}

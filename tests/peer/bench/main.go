@@ -86,7 +86,9 @@ func prepare(client *txnkv.Client, name string, plan []byte) (measure.Operation,
 			return err
 		}, nil
 	case "update":
-		return updateOperation(client), nil
+		return updateOperation(client, measure.OwnPair), nil
+	case "update-existing":
+		return updateOperation(client, keys.Pairs()), nil
 	case "txn-put":
 		return putOperation(client, func(*transaction.KVTxn, []byte) error { return nil }), nil
 	case "txn-put-fast":
@@ -156,7 +158,7 @@ func enableFastCommit(tx *transaction.KVTxn) {
 }
 
 // updateOperation returns an operation that reads and writes two keys per transaction.
-func updateOperation(client *txnkv.Client) measure.Operation {
+func updateOperation(client *txnkv.Client, pairs measure.PairSource) measure.Operation {
 	value := measure.Value()
 	return func(ctx context.Context, random *rand.Rand, worker int) error {
 		tx, err := client.Begin()
@@ -164,7 +166,7 @@ func updateOperation(client *txnkv.Client) measure.Operation {
 			return err
 		}
 		enableFastCommit(tx)
-		for _, key := range measure.OwnPair(random, worker) {
+		for _, key := range pairs(random, worker) {
 			if _, err := tx.Get(ctx, key); err != nil && !tikverr.IsErrNotFound(err) {
 				return err
 			}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"sync/atomic"
 )
 
 // Keys is the number of keys that are loaded and read. ValueSize is the size of every value in bytes. BatchSize is the
@@ -52,6 +53,15 @@ func (l Loaded) Batch(random *rand.Rand) [][]byte {
 		batch[i] = l.One(random)
 	}
 	return batch
+}
+
+// PairSource returns the two keys of a worker's next update.
+type PairSource func(random *rand.Rand, worker int) [2][]byte
+
+// Pairs returns a source of adjacent loaded keys. It takes them in turn, so that concurrent updates do not conflict.
+func (l Loaded) Pairs() PairSource {
+	var turn atomic.Int64
+	return func(*rand.Rand, int) [2][]byte { return [2][]byte(l[2*(turn.Add(1)%int64(len(l)/2)):]) }
 }
 
 // OwnKey returns a random key that only this worker writes, so that the benchmark has no write conflicts.
