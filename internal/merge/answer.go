@@ -2,6 +2,7 @@ package merge
 
 import (
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -11,13 +12,15 @@ import (
 
 // distribute gives each get its part of the batch's reply, or repeats the get.
 func (b *batch) distribute(ev *ports.Event) {
-	lease := &sharedLease{inner: ev.Lease}
-	lease.users.Store(1)
-	defer lease.release()
+	pool := b.ticket.store.merger.answerSets
+	set := pool.Get().(*answerSet)
+	set.pool, set.lease, set.size = pool, ev.Lease, len(b.gets)
+	set.users.Store(1)
+	defer set.release()
 	merged, fault := read.NewMerged(b.keys, b.ts, ev.Reply), commonFault(ev.Reply)
-	answers, expense := make([]answer, len(b.gets)), shareOf(ev.Lease, len(b.gets))
+	expense := shareOf(ev.Lease, len(b.gets))
 	for i := range b.gets {
-		g, a := &b.gets[i], &answers[i]
+		g, a := &b.gets[i], &set.answers[i]
 		if g.sink == nil {
 			continue
 		}
@@ -25,9 +28,9 @@ func (b *batch) distribute(ev *ports.Event) {
 			b.repeat(g)
 			continue
 		}
-		a.lease, a.expense = lease, expense
+		a.set, a.expense = set, expense
 		expense.Work = ports.Work{} // only the first get has it, so that sums stay right
-		lease.users.Add(1)
+		set.users.Add(1)
 		g.sink.Post(ports.Event{Kind: ports.EventReply, Tok: g.tok, Now: ev.Now, Reply: a.reply(g.verb), Lease: a})
 	}
 }
@@ -59,21 +62,31 @@ func shareOf(lease ports.Lease, n int) (e ports.Expense) {
 	return e
 }
 
-// sharedLease releases the memory of a batch's reply after its last user.
-type sharedLease struct {
-	inner ports.Lease
-	users atomic.Int32
+// answerSet has the answers of one batch. Its last user releases the batch's reply, and returns the set to its pool.
+type answerSet struct {
+	pool    *sync.Pool
+	lease   ports.Lease
+	users   atomic.Int32
+	size    int
+	answers [maxGets]answer
 }
 
-func (l *sharedLease) release() {
-	if l.users.Add(-1) == 0 && l.inner != nil {
-		l.inner.Release()
+func (s *answerSet) release() {
+	if s.users.Add(-1) > 0 {
+		return
 	}
+	if s.lease != nil {
+		s.lease.Release()
+	}
+	pool := s.pool
+	clear(s.answers[:s.size])
+	s.pool, s.lease, s.size = nil, nil, 0
+	pool.Put(s)
 }
 
 // answer is the memory and the lease of one get's reply.
 type answer struct {
-	lease   *sharedLease
+	set     *answerSet
 	get     ports.GetReply
 	rawGet  ports.RawGetReply
 	expense ports.Expense
@@ -114,7 +127,7 @@ func (a *answer) reply(verb ports.Verb) ports.Reply {
 }
 
 // Release implements [ports.Lease].
-func (a *answer) Release() { a.lease.release() }
+func (a *answer) Release() { a.set.release() }
 
 // Expense implements [ports.Metered].
 func (a *answer) Expense() ports.Expense { return a.expense }

@@ -101,6 +101,7 @@ func (s *store) admit(hdr *ports.Header, g *get) (t Ticket, joined bool) {
 	}
 	if l.open == nil {
 		l.open = &batch{ticket: Ticket{store: s, key: key}, class: classOf(hdr, g), due: ports.Never}
+		l.open.gets = s.merger.getLists.Get().(*[maxGets]get)[:0]
 		s.lanes[key] = l
 		s.batches = append(s.batches, l.open)
 		s.merger.used.Store(true)
