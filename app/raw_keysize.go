@@ -7,8 +7,8 @@ import (
 )
 
 // checkStoredKeySize returns the store's error if key exceeds its storage.max-key-size. TiKV does not check the key of
-// a put that takes the latch (src/storage/mod.rs: raw_batch_put_atomic). It would store a key that a delete without the
-// latch rejects, and that makes each DeleteRange across it fail once it is a region boundary.
+// a put that takes the latch, or of a swap (src/storage/mod.rs: raw_batch_put_atomic). It would store a key that a
+// delete without the latch rejects, and that makes each DeleteRange across it fail once it is a region boundary.
 //
 // Stores do not publish the limit. For a key above the default, the client therefore deletes an absent key of the same
 // length, without the latch. The absent key ends in a hash of key.

@@ -21,6 +21,7 @@ func TestRawPutsObeyTheStoresKeySize(t *testing.T) {
 		for _, err := range []error{
 			raw.Put(ctx, long, b("v")),
 			raw.BatchPut(ctx, []tikvx.KV{{Key: b("a")}, {Key: long}, {Key: b("z")}}),
+			errorOf(raw.PutIfAbsent(ctx, long, b("v"))),
 		} {
 			require.ErrorIs(w, err, tikvx.ErrTooLarge)
 			require.Equal(w, tikvx.NotApplied, tikvx.OutcomeOf(err))
@@ -35,5 +36,10 @@ func TestRawPutsObeyTheStoresKeySize(t *testing.T) {
 		w.NoErr(raw.Put(ctx, long, b("1")))
 		w.NoErr(raw.Put(ctx, long, b("2")))
 		require.Equal(w, 1, probes)
+
+		swap, err := w.Client("other").Raw().CompareAndSwap(ctx, long, b("2"), b("3"))
+		w.NoErr(err)
+		require.True(w, swap.Swapped)
+		require.Equal(w, 1, probes, "a key that exists can be changed, whatever the limit")
 	})
 }
