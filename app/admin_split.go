@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/tikvx/tikvx/app/drive"
 	"github.com/tikvx/tikvx/core/admin"
 	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/internal/drive"
 	"github.com/tikvx/tikvx/ports"
 )
 

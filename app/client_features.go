@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tikvx/tikvx/app/drive"
 	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/internal/drive"
 	"github.com/tikvx/tikvx/ports"
 )
 

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tikvx/tikvx/app/drive"
 	"github.com/tikvx/tikvx/core/limit"
 	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/internal/drive"
 	"github.com/tikvx/tikvx/internal/safelog"
 	"github.com/tikvx/tikvx/ports"
 )

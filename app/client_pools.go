@@ -4,7 +4,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/tikvx/tikvx/app/drive"
 	"github.com/tikvx/tikvx/core/admin"
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/core/limit"
@@ -12,6 +11,7 @@ import (
 	"github.com/tikvx/tikvx/core/raw"
 	"github.com/tikvx/tikvx/core/read"
 	"github.com/tikvx/tikvx/core/route"
+	"github.com/tikvx/tikvx/internal/drive"
 )
 
 // pools holds a client's reusable operations, one pool for each type of state machine and key codec.

@@ -7,11 +7,11 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/tikvx/tikvx/app/drive"
 	"github.com/tikvx/tikvx/core/raw"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/ts"
 	"github.com/tikvx/tikvx/core/txn"
+	"github.com/tikvx/tikvx/internal/drive"
 	"github.com/tikvx/tikvx/internal/errscope"
 	"github.com/tikvx/tikvx/ports"
 )

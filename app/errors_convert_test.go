@@ -10,10 +10,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tikvx/tikvx/app/drive"
 	"github.com/tikvx/tikvx/core/raw"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/txn"
+	"github.com/tikvx/tikvx/internal/drive"
 	"github.com/tikvx/tikvx/ports"
 )
 

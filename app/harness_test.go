@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx/adapters/sim"
-	"github.com/tikvx/tikvx/adapters/sim/kernel"
+	"github.com/tikvx/tikvx/internal/sim/kernel"
 	"github.com/tikvx/tikvx/ports"
 )
 

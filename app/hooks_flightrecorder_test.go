@@ -12,7 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tikvx/tikvx/app/drive"
+	"github.com/tikvx/tikvx/internal/drive"
 	"github.com/tikvx/tikvx/ports"
 )
 

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tikvx/tikvx/app/drive"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/txn"
+	"github.com/tikvx/tikvx/internal/drive"
 	"github.com/tikvx/tikvx/ports"
 )
 

@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/tikvx/tikvx/adapters/sim"
-	"github.com/tikvx/tikvx/adapters/sim/choose"
+	"github.com/tikvx/tikvx/internal/sim/choose"
 )
 
 const (

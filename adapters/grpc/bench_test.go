@@ -64,7 +64,7 @@ func startStoreProcess(t testing.TB) (address string, pid int) {
 	return strings.TrimSpace(line), cmd.Process.Pid
 }
 
-// waiter is a sink that wakes one caller, as app/drive does.
+// waiter is a sink that wakes one caller, as internal/drive does.
 type waiter struct {
 	wake  chan struct{}
 	value []byte

@@ -3,8 +3,8 @@ package grpc
 import (
 	"google.golang.org/grpc/mem"
 
-	"github.com/tikvx/tikvx/adapters/dial"
-	"github.com/tikvx/tikvx/adapters/wire"
+	"github.com/tikvx/tikvx/internal/dial"
+	"github.com/tikvx/tikvx/internal/wire"
 	"github.com/tikvx/tikvx/ports"
 )
 

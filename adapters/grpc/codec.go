@@ -7,7 +7,7 @@ import (
 
 	"google.golang.org/grpc/mem"
 
-	"github.com/tikvx/tikvx/adapters/wire"
+	"github.com/tikvx/tikvx/internal/wire"
 )
 
 // codec passes encoded messages through gRPC unchanged. Package wire encodes the requests, and decodes the responses

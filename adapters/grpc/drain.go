@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/tikvx/tikvx/adapters/dial"
+	"github.com/tikvx/tikvx/internal/dial"
 	"github.com/tikvx/tikvx/ports"
 )
 

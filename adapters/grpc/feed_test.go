@@ -17,9 +17,9 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"github.com/tikvx/tikvx/adapters/dial/dialtest"
 	"github.com/tikvx/tikvx/adapters/grpc"
-	"github.com/tikvx/tikvx/adapters/wire"
+	"github.com/tikvx/tikvx/internal/dial/dialtest"
+	"github.com/tikvx/tikvx/internal/wire"
 	"github.com/tikvx/tikvx/ports"
 	"github.com/tikvx/tikvx/tests/support/certs"
 )

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc/mem"
 
-	"github.com/tikvx/tikvx/adapters/wire"
+	"github.com/tikvx/tikvx/internal/wire"
 	"github.com/tikvx/tikvx/ports"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tikvx/tikvx/adapters/dial/dialtest"
 	"github.com/tikvx/tikvx/adapters/grpc"
+	"github.com/tikvx/tikvx/internal/dial/dialtest"
 	"github.com/tikvx/tikvx/ports"
 )
 

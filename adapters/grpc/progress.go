@@ -4,7 +4,7 @@ import (
 	"net"
 	"sync/atomic"
 
-	"github.com/tikvx/tikvx/adapters/dial"
+	"github.com/tikvx/tikvx/internal/dial"
 )
 
 // readProgress is a counter that grows whenever part of a response is read on a link's BatchCommands stream. gRPC only

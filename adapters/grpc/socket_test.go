@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/tikvx/tikvx/adapters/dial/dialtest"
+	"github.com/tikvx/tikvx/internal/dial/dialtest"
 )
 
 // admitAtOnce is an interceptor that opens a stream whatever the state of the connection.

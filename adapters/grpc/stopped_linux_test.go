@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx/adapters/grpc"
-	"github.com/tikvx/tikvx/adapters/wire"
+	"github.com/tikvx/tikvx/internal/wire"
 	"github.com/tikvx/tikvx/ports"
 	"github.com/tikvx/tikvx/ports/porttest"
 )

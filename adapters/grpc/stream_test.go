@@ -13,8 +13,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/tikvx/tikvx/adapters/dial/dialtest"
 	"github.com/tikvx/tikvx/adapters/grpc"
+	"github.com/tikvx/tikvx/internal/dial/dialtest"
 	"github.com/tikvx/tikvx/ports"
 	"github.com/tikvx/tikvx/ports/porttest"
 )

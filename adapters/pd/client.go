@@ -29,7 +29,7 @@ import (
 	"github.com/tikv/pd/client/metrics"
 	"google.golang.org/grpc"
 
-	"github.com/tikvx/tikvx/adapters/dial"
+	"github.com/tikvx/tikvx/internal/dial"
 	"github.com/tikvx/tikvx/ports"
 )
 

@@ -19,7 +19,7 @@ import (
 
 	"github.com/tikvx/tikvx/adapters/clock"
 	"github.com/tikvx/tikvx/adapters/pd"
-	"github.com/tikvx/tikvx/adapters/wire"
+	"github.com/tikvx/tikvx/internal/wire"
 	"github.com/tikvx/tikvx/ports"
 	"github.com/tikvx/tikvx/ports/porttest"
 )

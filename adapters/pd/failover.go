@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/status"
 
-	"github.com/tikvx/tikvx/adapters/dial"
+	"github.com/tikvx/tikvx/internal/dial"
 	"github.com/tikvx/tikvx/ports"
 )
 

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/metadata"
 
-	"github.com/tikvx/tikvx/adapters/dial"
+	"github.com/tikvx/tikvx/internal/dial"
 	"github.com/tikvx/tikvx/ports"
 )
 

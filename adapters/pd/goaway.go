@@ -11,7 +11,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
-	"github.com/tikvx/tikvx/adapters/dial"
+	"github.com/tikvx/tikvx/internal/dial"
 )
 
 // After a GOAWAY, gRPC dials again for new calls, but the timestamp stream stays on the old socket. A grpc-go server

@@ -14,9 +14,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx/adapters/clock"
-	"github.com/tikvx/tikvx/adapters/dial"
-	"github.com/tikvx/tikvx/adapters/dial/dialtest"
 	"github.com/tikvx/tikvx/adapters/pd"
+	"github.com/tikvx/tikvx/internal/dial"
+	"github.com/tikvx/tikvx/internal/dial/dialtest"
 )
 
 // network connects clients and PDs in memory, so that tests run in virtual time. It can drop the data of connections

@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tikvx/tikvx/adapters/dial/dialtest"
 	"github.com/tikvx/tikvx/adapters/pd"
+	"github.com/tikvx/tikvx/internal/dial/dialtest"
 	"github.com/tikvx/tikvx/ports"
 	"github.com/tikvx/tikvx/ports/porttest"
 )

@@ -1,6 +1,6 @@
 package pd
 
-import "github.com/tikvx/tikvx/adapters/dial"
+import "github.com/tikvx/tikvx/internal/dial"
 
 // security returns the TLS settings.
 func (c *Config) security() dial.Security {

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/tikvx/tikvx/adapters/dial"
+	"github.com/tikvx/tikvx/internal/dial"
 )
 
 // A follower merges the timestamp requests of all its clients. If it cannot deliver one response, because that client

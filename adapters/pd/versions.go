@@ -12,7 +12,7 @@ import (
 	"github.com/pingcap/kvproto/pkg/pdpb"
 	"google.golang.org/grpc"
 
-	"github.com/tikvx/tikvx/adapters/dial"
+	"github.com/tikvx/tikvx/internal/dial"
 	"github.com/tikvx/tikvx/ports"
 )
 

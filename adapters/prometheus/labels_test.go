@@ -34,7 +34,7 @@ import (
 // rewrites the list, which may only gain lines.
 func TestLabelsKeepTheirValues(t *testing.T) {
 	const path = "testdata/labels.txt"
-	code := parseSource(t, "app", "app/drive", "app/query", "core/*")
+	code := parseSource(t, "app", "internal/drive", "app/query", "core/*")
 	synctest.Test(t, func(t *testing.T) {
 		registry, m := prometheus.NewPedanticRegistry(), metrics.New()
 		require.NoError(t, registry.Register(m))

@@ -1,9 +1,9 @@
 package sim
 
 import (
-	"github.com/tikvx/tikvx/adapters/sim/execute"
-	"github.com/tikvx/tikvx/adapters/sim/region"
-	"github.com/tikvx/tikvx/adapters/sim/store"
+	"github.com/tikvx/tikvx/internal/sim/execute"
+	"github.com/tikvx/tikvx/internal/sim/region"
+	"github.com/tikvx/tikvx/internal/sim/store"
 	"github.com/tikvx/tikvx/ports"
 )
 

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tikvx/tikvx/adapters/sim/choose"
-	"github.com/tikvx/tikvx/adapters/sim/network"
-	"github.com/tikvx/tikvx/adapters/sim/store"
+	"github.com/tikvx/tikvx/internal/sim/choose"
+	"github.com/tikvx/tikvx/internal/sim/network"
+	"github.com/tikvx/tikvx/internal/sim/store"
 	"github.com/tikvx/tikvx/ports"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/mvcc"
-	"github.com/tikvx/tikvx/adapters/sim/network"
+	"github.com/tikvx/tikvx/internal/sim/network"
 	"github.com/tikvx/tikvx/ports"
 	"github.com/tikvx/tikvx/ports/porttest"
 )

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx/adapters/sim/mvcc"
-	"github.com/tikvx/tikvx/adapters/sim/network"
+	"github.com/tikvx/tikvx/internal/sim/network"
 	"github.com/tikvx/tikvx/ports"
 )
 

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"reflect"
 
-	"github.com/tikvx/tikvx/adapters/sim/message"
-	"github.com/tikvx/tikvx/adapters/sim/network"
+	"github.com/tikvx/tikvx/internal/sim/message"
+	"github.com/tikvx/tikvx/internal/sim/network"
 	"github.com/tikvx/tikvx/ports"
 )
 

@@ -8,9 +8,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tikvx/tikvx/adapters/sim/execute"
-	"github.com/tikvx/tikvx/adapters/sim/kernel"
-	"github.com/tikvx/tikvx/adapters/sim/message"
+	"github.com/tikvx/tikvx/internal/sim/execute"
+	"github.com/tikvx/tikvx/internal/sim/kernel"
+	"github.com/tikvx/tikvx/internal/sim/message"
 	"github.com/tikvx/tikvx/ports"
 )
 

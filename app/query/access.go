@@ -5,9 +5,9 @@ import (
 	"iter"
 
 	"github.com/tikvx/tikvx/app"
-	"github.com/tikvx/tikvx/app/drive"
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/internal/drive"
 )
 
 // poolID identifies a client's pool of the state machines T for one kind of keys.

@@ -11,10 +11,10 @@ import (
 
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/embed"
-	"github.com/tikvx/tikvx/adapters/sim/network"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/query"
 	"github.com/tikvx/tikvx/core/key"
+	"github.com/tikvx/tikvx/internal/sim/network"
 	"github.com/tikvx/tikvx/ports"
 )
 

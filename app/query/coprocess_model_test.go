@@ -17,9 +17,9 @@ import (
 	"github.com/tikvx/tikvx/core/copr"
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/core/sm"
-	"github.com/tikvx/tikvx/core/sm/smtest"
 	"github.com/tikvx/tikvx/ports"
 	"github.com/tikvx/tikvx/tests/ranges"
+	"github.com/tikvx/tikvx/tests/smtest"
 )
 
 // oddKey generates short keys that are prefixes and successors of each other.

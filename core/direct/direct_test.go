@@ -7,8 +7,8 @@ import (
 
 	"github.com/tikvx/tikvx/core/route"
 	"github.com/tikvx/tikvx/core/sm"
-	"github.com/tikvx/tikvx/core/sm/smtest"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/smtest"
 )
 
 func TestMachinesCanBeClonedAndFingerprinted(t *testing.T) {

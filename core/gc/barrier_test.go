@@ -12,8 +12,8 @@ import (
 
 	"github.com/tikvx/tikvx/core/gc"
 	"github.com/tikvx/tikvx/core/sm"
-	"github.com/tikvx/tikvx/core/sm/smtest"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/smtest"
 )
 
 // barrierPD is a model of PD with GC barriers and a txn safe point. It executes requests at any time, even after the

@@ -10,8 +10,8 @@ import (
 
 	"github.com/tikvx/tikvx/core/gc"
 	"github.com/tikvx/tikvx/core/sm"
-	"github.com/tikvx/tikvx/core/sm/smtest"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/smtest"
 )
 
 func ask(op uint64) ports.Event {

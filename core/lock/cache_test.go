@@ -8,9 +8,9 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/tikvx/tikvx/core/sm"
-	"github.com/tikvx/tikvx/core/sm/smtest"
 	"github.com/tikvx/tikvx/ports"
 	"github.com/tikvx/tikvx/tests/coretest"
+	"github.com/tikvx/tikvx/tests/smtest"
 )
 
 func newCache(entries int) (*Cache, *coretest.Runner) {

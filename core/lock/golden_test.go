@@ -6,9 +6,9 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
-	"github.com/tikvx/tikvx/core/sm/smtest"
 	"github.com/tikvx/tikvx/ports"
 	"github.com/tikvx/tikvx/tests/coretest"
+	"github.com/tikvx/tikvx/tests/smtest"
 )
 
 // TestTranscripts plays the scripts in testdata/resolver. The commands "reader" and "writer" create a resolver.

@@ -8,9 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx/core/sm"
-	"github.com/tikvx/tikvx/core/sm/smtest"
 	"github.com/tikvx/tikvx/ports"
 	"github.com/tikvx/tikvx/tests/coretest"
+	"github.com/tikvx/tikvx/tests/smtest"
 )
 
 func newPoint(init func(*Point)) func() (*Point, *coretest.Runner) {

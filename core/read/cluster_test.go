@@ -10,9 +10,9 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/mvcc"
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/core/sm"
-	"github.com/tikvx/tikvx/core/sm/smtest"
 	"github.com/tikvx/tikvx/ports"
 	"github.com/tikvx/tikvx/tests/coretest"
+	"github.com/tikvx/tikvx/tests/smtest"
 )
 
 // snapshotTS is the read timestamp of all reads from a readCluster.

@@ -3,9 +3,9 @@ package read
 import (
 	"testing"
 
-	"github.com/tikvx/tikvx/core/sm/smtest"
 	"github.com/tikvx/tikvx/ports"
 	"github.com/tikvx/tikvx/tests/coretest"
+	"github.com/tikvx/tikvx/tests/smtest"
 )
 
 // scenario is a script that brings a machine into a state. awaits is the number of the effect that the machine then

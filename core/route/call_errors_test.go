@@ -9,9 +9,9 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/tikvx/tikvx/core/sm"
-	"github.com/tikvx/tikvx/core/sm/smtest"
 	"github.com/tikvx/tikvx/ports"
 	"github.com/tikvx/tikvx/tests/coretest"
+	"github.com/tikvx/tikvx/tests/smtest"
 )
 
 // regionErrorCase is a region error and the call's expected reaction.

@@ -11,9 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx/core/sm"
-	"github.com/tikvx/tikvx/core/sm/smtest"
 	"github.com/tikvx/tikvx/ports"
 	"github.com/tikvx/tikvx/tests/coretest"
+	"github.com/tikvx/tikvx/tests/smtest"
 )
 
 // startRead starts a read of a region whose leader is on store 1. change, if set, modifies the cached state first.

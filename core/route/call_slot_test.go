@@ -8,8 +8,8 @@ import (
 
 	"github.com/tikvx/tikvx/core/limit"
 	"github.com/tikvx/tikvx/core/sm"
-	"github.com/tikvx/tikvx/core/sm/smtest"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/smtest"
 )
 
 func TestCallThatIsSentInALaterStepClaimsItsSlotAgain(t *testing.T) {

@@ -10,8 +10,8 @@ import (
 
 	"github.com/tikvx/tikvx/core/backoff"
 	"github.com/tikvx/tikvx/core/sm"
-	"github.com/tikvx/tikvx/core/sm/smtest"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/smtest"
 )
 
 // callIn returns a harness whose call is in the given state.

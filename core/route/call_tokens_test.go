@@ -9,8 +9,8 @@ import (
 
 	"github.com/tikvx/tikvx/core/limit"
 	"github.com/tikvx/tikvx/core/sm"
-	"github.com/tikvx/tikvx/core/sm/smtest"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/smtest"
 )
 
 // tokenEffects returns the token claims and consumption reports of the last step.

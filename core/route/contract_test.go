@@ -3,8 +3,8 @@ package route
 import (
 	"testing"
 
-	"github.com/tikvx/tikvx/core/sm/smtest"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/smtest"
 )
 
 func TestContracts(t *testing.T) {

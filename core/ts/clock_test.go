@@ -9,9 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx/core/sm"
-	"github.com/tikvx/tikvx/core/sm/smtest"
 	"github.com/tikvx/tikvx/core/ts"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/smtest"
 )
 
 func newClock() *smtest.Runner {

@@ -11,9 +11,9 @@ import (
 
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/core/sm"
-	"github.com/tikvx/tikvx/core/sm/smtest"
 	"github.com/tikvx/tikvx/core/ts"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/smtest"
 )
 
 // start is the timestamp after which the tests watch, and current is the timestamp that PD returns.

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx/app"
-	"github.com/tikvx/tikvx/app/drive"
+	"github.com/tikvx/tikvx/internal/drive"
 )
 
 // measure returns the number of allocations per call of f, after a warm-up.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/tikvx/tikvx/adapters/prometheus"
 	"github.com/tikvx/tikvx/app"
-	"github.com/tikvx/tikvx/app/drive"
+	"github.com/tikvx/tikvx/internal/drive"
 )
 
 // measureService returns the allocations and bytes per call, after a warm-up. Each call has its own goroutine and

@@ -65,7 +65,7 @@ var layers = []layer{
 		library: true, api: true, isTestSupport: true, tests: []string{"ports"}},
 	{name: "core", folders: []string{"core"}, imports: []string{"ports"},
 		library: true, api: true, pure: true, tests: []string{"smtest", "coretest", "ranges", "sim/mvcc"}},
-	{name: "smtest", folders: []string{"core/sm/smtest"}, imports: []string{"ports", "core"},
+	{name: "smtest", folders: []string{"tests/smtest"}, imports: []string{"ports", "core"},
 		library: true, api: true, isTestSupport: true, tests: []string{"core"}},
 	{name: "textfile", folders: []string{"internal/textfile"}, modules: []string{xText}, library: true},
 	{name: "jsonbytes", folders: []string{"internal/jsonbytes"}, library: true},
@@ -91,9 +91,9 @@ var layers = []layer{
 		library: true, api: true},
 
 	{name: "clock", folders: []string{"adapters/clock"}, imports: []string{"ports"}, library: true, api: true},
-	{name: "dial", folders: []string{"adapters/dial"}, imports: []string{"ports", "textfile"}, modules: []string{grpc},
+	{name: "dial", folders: []string{"internal/dial"}, imports: []string{"ports", "textfile"}, modules: []string{grpc},
 		library: true},
-	{name: "wire", folders: []string{"adapters/wire"}, imports: []string{"ports"},
+	{name: "wire", folders: []string{"internal/wire"}, imports: []string{"ports"},
 		modules: []string{kvproto}, library: true},
 	{name: "grpc", folders: []string{"adapters/grpc"}, imports: []string{"ports", "wire", "dial"},
 		modules: []string{kvproto, grpc}, library: true},
@@ -108,38 +108,38 @@ var layers = []layer{
 	{name: "debug", folders: []string{"adapters/debug"}, imports: []string{"ports", "app"}, library: true},
 
 	// The parts of the simulated cluster import each other in one direction only. Package sim composes them.
-	{name: "sim/choose", folders: []string{"adapters/sim/choose"}, imports: []string{"textfile"}, library: true},
+	{name: "sim/choose", folders: []string{"internal/sim/choose"}, imports: []string{"textfile"}, library: true},
 	{name: "sim/view", folders: []string{"adapters/sim/view"}, imports: []string{"tuplecodec"}, library: true},
-	{name: "sim/kernel", folders: []string{"adapters/sim/kernel"}, imports: []string{"ports", "sim/choose", "sim/view"},
+	{name: "sim/kernel", folders: []string{"internal/sim/kernel"}, imports: []string{"ports", "sim/choose", "sim/view"},
 		library: true},
-	{name: "sim/message", folders: []string{"adapters/sim/message"}, imports: []string{"ports", "sim/kernel", "sim/view"},
+	{name: "sim/message", folders: []string{"internal/sim/message"}, imports: []string{"ports", "sim/kernel", "sim/view"},
 		library: true},
-	{name: "sim/script", folders: []string{"adapters/sim/script"},
+	{name: "sim/script", folders: []string{"internal/sim/script"},
 		imports: []string{"ports", "sim/choose", "sim/kernel", "sim/message", "textfile"}, library: true},
-	{name: "sim/network", folders: []string{"adapters/sim/network"}, imports: []string{
+	{name: "sim/network", folders: []string{"internal/sim/network"}, imports: []string{
 		"ports", "sim/choose", "sim/kernel", "sim/message", "sim/script", "sim/store", "sim/pd", "sim/view",
 	}, library: true},
-	{name: "sim/lockwait", folders: []string{"adapters/sim/lockwait"}, imports: []string{
+	{name: "sim/lockwait", folders: []string{"internal/sim/lockwait"}, imports: []string{
 		"ports", "sim/choose", "sim/kernel", "sim/message", "sim/mvcc", "sim/store", "sim/region", "sim/network",
 	}, library: true},
-	{name: "sim/execute", folders: []string{"adapters/sim/execute"}, imports: []string{
+	{name: "sim/execute", folders: []string{"internal/sim/execute"}, imports: []string{
 		"ports", "sim/choose", "sim/kernel", "sim/message", "sim/script", "sim/mvcc", "sim/store", "sim/region",
 		"sim/network", "sim/lockwait",
 	}, library: true},
 	{name: "sim/mvcc", folders: []string{"adapters/sim/mvcc"}, imports: []string{"ports"}, library: true},
-	{name: "sim/store", folders: []string{"adapters/sim/store"}, imports: []string{"ports", "sim/kernel", "sim/mvcc"},
+	{name: "sim/store", folders: []string{"internal/sim/store"}, imports: []string{"ports", "sim/kernel", "sim/mvcc"},
 		library: true},
-	{name: "sim/region", folders: []string{"adapters/sim/region"},
+	{name: "sim/region", folders: []string{"internal/sim/region"},
 		imports: []string{"ports", "sim/choose", "sim/kernel", "sim/mvcc", "sim/store"}, library: true},
-	{name: "sim/pd", folders: []string{"adapters/sim/pd"},
+	{name: "sim/pd", folders: []string{"internal/sim/pd"},
 		imports: []string{"ports", "sim/choose", "sim/kernel", "sim/mvcc", "sim/store", "sim/region"}, library: true},
 	// Only the Wall clock makes system calls.
 	{name: "sim", folders: []string{"adapters/sim"}, imports: append([]string{"ports"}, simParts...),
 		modules: []string{sys}, library: true},
 	{name: "sim with client", folders: []string{
-		"adapters/sim/embed", "adapters/sim/load", "adapters/sim/explore",
+		"adapters/sim/embed", "internal/sim/load", "adapters/sim/explore",
 	}, imports: append([]string{"ports", "core", "app", "query", "sim"}, simParts...), library: true, isTestSupport: true},
-	{name: "sim/hostnet", folders: []string{"adapters/sim/internal/hostnet"}, library: true},
+	{name: "sim/hostnet", folders: []string{"internal/sim/hostnet"}, library: true},
 	// simtest registers flags in test binaries, so it is not a library layer.
 	{name: "simtest", folders: []string{"adapters/sim/simtest"},
 		imports: []string{"ports", "core", "app", "sim", "sim/kernel", "sim/message", "sim/mvcc", "sim/network", "sim/view",

@@ -24,8 +24,8 @@ import (
 	"github.com/tikvx/tikvx/app/query"
 	"github.com/tikvx/tikvx/core/fanout"
 	"github.com/tikvx/tikvx/core/sm"
-	"github.com/tikvx/tikvx/core/sm/smtest"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/smtest"
 )
 
 // contractSeeds is the number of seeds under which the state machines are monitored.

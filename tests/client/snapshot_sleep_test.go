@@ -13,7 +13,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/embed"
 	"github.com/tikvx/tikvx/app"
-	"github.com/tikvx/tikvx/app/drive"
+	"github.com/tikvx/tikvx/internal/drive"
 	"github.com/tikvx/tikvx/ports"
 )
 

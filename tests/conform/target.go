@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tikvx/tikvx/adapters/sim/execute"
 	"github.com/tikvx/tikvx/core/key"
+	"github.com/tikvx/tikvx/internal/sim/execute"
 	"github.com/tikvx/tikvx/ports"
 )
 

@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"github.com/tikvx/tikvx/core/sm"
-	"github.com/tikvx/tikvx/core/sm/smtest"
 	"github.com/tikvx/tikvx/core/watch"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/smtest"
 )
 
 // changeSize is the size of each change of the model in the watch's buffer.

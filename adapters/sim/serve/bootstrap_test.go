@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/tikvx/tikvx"
-	"github.com/tikvx/tikvx/adapters/dial/dialtest"
+	"github.com/tikvx/tikvx/internal/dial/dialtest"
 )
 
 // emptyPD is PD as it is before the first store has started: it allocates timestamps, and has neither stores nor

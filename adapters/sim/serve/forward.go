@@ -5,7 +5,7 @@ import (
 
 	"google.golang.org/grpc/metadata"
 
-	"github.com/tikvx/tikvx/adapters/wire"
+	"github.com/tikvx/tikvx/internal/wire"
 	"github.com/tikvx/tikvx/ports"
 )
 

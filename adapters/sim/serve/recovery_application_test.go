@@ -18,9 +18,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx"
-	"github.com/tikvx/tikvx/adapters/dial"
 	"github.com/tikvx/tikvx/app/backup"
 	"github.com/tikvx/tikvx/app/lease"
+	"github.com/tikvx/tikvx/internal/dial"
 	"github.com/tikvx/tikvx/ports"
 )
 

@@ -15,10 +15,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx"
-	"github.com/tikvx/tikvx/adapters/dial"
-	"github.com/tikvx/tikvx/adapters/dial/dialtest"
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/serve"
+	"github.com/tikvx/tikvx/internal/dial"
+	"github.com/tikvx/tikvx/internal/dial/dialtest"
 	"github.com/tikvx/tikvx/ports"
 )
 

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tikvx/tikvx/adapters/dial"
+	"github.com/tikvx/tikvx/internal/dial"
 )
 
 // podNetwork connects clients to servers in memory, through names that faults can redirect. As with DNS, a connection

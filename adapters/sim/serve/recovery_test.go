@@ -16,10 +16,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx"
-	"github.com/tikvx/tikvx/adapters/dial"
 	"github.com/tikvx/tikvx/adapters/sim"
-	"github.com/tikvx/tikvx/adapters/wire"
 	"github.com/tikvx/tikvx/app/query"
+	"github.com/tikvx/tikvx/internal/dial"
+	"github.com/tikvx/tikvx/internal/wire"
 	"github.com/tikvx/tikvx/ports"
 )
 

@@ -14,13 +14,13 @@ import (
 	grpclib "google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/tikvx/tikvx/adapters/dial/dialtest"
 	"github.com/tikvx/tikvx/adapters/grpc"
 	"github.com/tikvx/tikvx/adapters/pd"
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/embed"
 	"github.com/tikvx/tikvx/adapters/sim/serve"
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/internal/dial/dialtest"
 	"github.com/tikvx/tikvx/ports"
 	"github.com/tikvx/tikvx/ports/porttest"
 )

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tikvx/tikvx/adapters/sim/check"
-	"github.com/tikvx/tikvx/adapters/sim/message"
 	"github.com/tikvx/tikvx/adapters/sim/view"
+	"github.com/tikvx/tikvx/internal/sim/check"
+	"github.com/tikvx/tikvx/internal/sim/message"
 	"github.com/tikvx/tikvx/internal/tuplecodec"
 	"github.com/tikvx/tikvx/ports"
 )

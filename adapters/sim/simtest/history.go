@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"strings"
 
-	"github.com/tikvx/tikvx/adapters/sim/check"
 	"github.com/tikvx/tikvx/adapters/sim/mvcc"
+	"github.com/tikvx/tikvx/internal/sim/check"
 	"github.com/tikvx/tikvx/ports"
 )
 

@@ -4,10 +4,10 @@ import (
 	"context"
 
 	"github.com/tikvx/tikvx/app"
-	"github.com/tikvx/tikvx/app/drive"
 	"github.com/tikvx/tikvx/core/gc"
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/internal/drive"
 	"github.com/tikvx/tikvx/ports"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/pingcap/kvproto/pkg/kvrpcpb"
 
-	"github.com/tikvx/tikvx/adapters/wire"
+	"github.com/tikvx/tikvx/internal/wire"
 	"github.com/tikvx/tikvx/ports"
 )
 

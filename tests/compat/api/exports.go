@@ -36,12 +36,12 @@ var promised = []string{
 	module + "/adapters/pd",
 	module + "/adapters/prometheus",
 	module + "/adapters/sim",
-	module + "/adapters/sim/check",
+	module + "/internal/sim/check",
 	module + "/adapters/sim/control",
 	module + "/adapters/sim/embed",
 	module + "/adapters/sim/explore",
 	module + "/adapters/sim/explore/ledger",
-	module + "/adapters/sim/load",
+	module + "/internal/sim/load",
 	module + "/adapters/sim/serve",
 	module + "/adapters/sim/simtest",
 	module + "/adapters/sim/view",
@@ -54,7 +54,7 @@ var promised = []string{
 	module + "/app/table",
 	module + "/app/tuple",
 	module + "/core/sm",
-	module + "/core/sm/smtest",
+	module + "/tests/smtest",
 	module + "/ports",
 	module + "/ports/porttest",
 }
@@ -78,15 +78,15 @@ var promisedOfClientgo = []string{
 
 // lenders are building blocks with a type that a promised package exports as an alias. Of their exports only those that
 // the list has already stay.
-var lenders = []string{module + "/app/drive"}
+var lenders = []string{module + "/internal/drive"}
 
 // growing are constants that count, or are the set of, things to which later versions add. They are listed without
 // their value, and arrays of that length, also as fields, without their length.
 var growing = map[string]bool{
 	"adapters/sim.NumFaults": true, "adapters/sim.Sites": true, "adapters/sim.AllFaults": true,
 	"adapters/sim.OptimisticFaults": true, "adapters/sim.Counts": true, "adapters/sim/explore.Budget": true,
-	"adapters/sim/load.NumAdminJobs": true, "adapters/sim/load.NumIllnesses": true,
-	"adapters/sim/load.AdminLoad.Jobs": true, "app/dump.Version": true,
+	"internal/sim/load.NumAdminJobs": true, "internal/sim/load.NumIllnesses": true,
+	"internal/sim/load.AdminLoad.Jobs": true, "app/dump.Version": true,
 	"ports.EventKinds": true, "ports.FactKinds": true, "ports.FaultKinds": true, "ports.Verbs": true,
 }
 

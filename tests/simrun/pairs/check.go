@@ -8,11 +8,11 @@ import (
 	"slices"
 
 	"github.com/tikvx/tikvx/adapters/sim"
-	"github.com/tikvx/tikvx/adapters/sim/check"
-	"github.com/tikvx/tikvx/adapters/sim/load"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/audit"
 	"github.com/tikvx/tikvx/app/record"
+	"github.com/tikvx/tikvx/internal/sim/check"
+	"github.com/tikvx/tikvx/internal/sim/load"
 	"github.com/tikvx/tikvx/ports"
 )
 

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim"
-	"github.com/tikvx/tikvx/adapters/sim/check"
-	"github.com/tikvx/tikvx/adapters/sim/load"
 	"github.com/tikvx/tikvx/adapters/sim/mvcc"
+	"github.com/tikvx/tikvx/internal/sim/check"
+	"github.com/tikvx/tikvx/internal/sim/load"
 	"github.com/tikvx/tikvx/ports"
 )
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tikvx/tikvx/adapters/sim/load"
+	"github.com/tikvx/tikvx/internal/sim/load"
 	"github.com/tikvx/tikvx/ports"
 	"github.com/tikvx/tikvx/tests/simrun/linear"
 )

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim"
-	"github.com/tikvx/tikvx/adapters/sim/load"
 	"github.com/tikvx/tikvx/core/key"
+	"github.com/tikvx/tikvx/internal/sim/load"
 	"github.com/tikvx/tikvx/ports"
 )
 

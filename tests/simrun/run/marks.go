@@ -1,6 +1,6 @@
 package run
 
-import "github.com/tikvx/tikvx/adapters/sim/load"
+import "github.com/tikvx/tikvx/internal/sim/load"
 
 // Mark is a coverage point: a situation that must occur in some runs, or the runs leave code untested.
 type Mark uint8

@@ -9,7 +9,7 @@ import (
 
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/embed"
-	"github.com/tikvx/tikvx/adapters/sim/load"
+	"github.com/tikvx/tikvx/internal/sim/load"
 	"github.com/tikvx/tikvx/ports"
 )
 

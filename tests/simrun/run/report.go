@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/tikvx/tikvx/adapters/sim"
-	"github.com/tikvx/tikvx/adapters/sim/check"
-	"github.com/tikvx/tikvx/adapters/sim/load"
+	"github.com/tikvx/tikvx/internal/sim/check"
+	"github.com/tikvx/tikvx/internal/sim/load"
 )
 
 // Enough is the number of seeds in which every fault must occur at least once.

@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim"
-	"github.com/tikvx/tikvx/adapters/sim/check"
 	"github.com/tikvx/tikvx/adapters/sim/embed"
-	"github.com/tikvx/tikvx/adapters/sim/load"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/core/txn"
+	"github.com/tikvx/tikvx/internal/sim/check"
+	"github.com/tikvx/tikvx/internal/sim/load"
 	"github.com/tikvx/tikvx/ports"
 )
 

@@ -9,9 +9,9 @@ import (
 
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/embed"
-	"github.com/tikvx/tikvx/adapters/sim/load"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/query"
+	"github.com/tikvx/tikvx/internal/sim/load"
 )
 
 // Parameters of the direct scenario, in which a client sends requests of its own to a cluster with TiFlash stores.

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim"
-	"github.com/tikvx/tikvx/adapters/sim/check"
 	"github.com/tikvx/tikvx/adapters/sim/embed"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/query"
+	"github.com/tikvx/tikvx/internal/sim/check"
 	"github.com/tikvx/tikvx/ports"
 )
 

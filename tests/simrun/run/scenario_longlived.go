@@ -10,9 +10,9 @@ import (
 
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/embed"
-	"github.com/tikvx/tikvx/adapters/sim/load"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/core/key"
+	"github.com/tikvx/tikvx/internal/sim/load"
 	"github.com/tikvx/tikvx/ports"
 )
 

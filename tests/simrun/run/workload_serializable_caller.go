@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/tikvx/tikvx/adapters/sim"
-	"github.com/tikvx/tikvx/adapters/sim/check"
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/internal/sim/check"
 )
 
 // serializableCaller makes the calls of one transaction, on keys that are close to each other.

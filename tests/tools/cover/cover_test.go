@@ -15,7 +15,7 @@ m/core/read/get.go:1.1,2.2 9 0
 m/core/read/get.go:3.1,4.2 1 0
 m/app/client.go:1.1,2.2 6 7
 m/app/client.go:3.1,4.2 4 0
-m/adapters/wire/map_gen.go:1.1,2.2 1000 0
+m/internal/wire/map_gen.go:1.1,2.2 1000 0
 mode: atomic
 m/core/read/get.go:1.1,2.2 9 3
 m/app/client.go:1.1,2.2 6 0

@@ -102,7 +102,7 @@ func TestLinksAreRewrittenForRootPackage(t *testing.T) {
 		{"app", "[Txn], [*Error] and [ports.Timestamp]", "[Txn], [*Error] and [Timestamp]"},
 		{"app", "[Txn.Get]", "[app.Txn.Get]"},
 		{"app", "[KeyRange.Contains]", "[ports.KeyRange.Contains]"},
-		{"app", "[Pauses.Add]", "[" + module + "/app/drive.Pauses.Add]"},
+		{"app", "[Pauses.Add]", "[" + module + "/internal/drive.Pauses.Add]"},
 		{"app", "[Open], not [New] or [FastCommits]", "[Open], not [app.New] or [app.FastCommits]"},
 		{"app", "[context.Canceled], []KV, keys[N] and [a, b]", "[context.Canceled], []KV, keys[N] and [a, b]"},
 		{"ports", "[ReplicaMixed]", "[Mixed]"},

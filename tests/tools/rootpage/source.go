@@ -13,7 +13,7 @@ const module = "github.com/tikvx/tikvx"
 
 // folders maps the names of the source packages to their folders in the module.
 var folders = map[string]string{
-	"app": "app", "ports": "ports", "drive": "app/drive", "watch": "core/watch", "limit": "core/limit",
+	"app": "app", "ports": "ports", "drive": "internal/drive", "watch": "core/watch", "limit": "core/limit",
 }
 
 // A symbol identifies a declaration in a source package. The name of a method has the form "Type.Method".
