@@ -76,10 +76,6 @@ type Config struct {
 	// DialOptions apply to every connection. The client's own options come last, and override those for transport
 	// security, keepalive, windows and the size of responses.
 	DialOptions []grpc.DialOption
-	// RouterClient has no effect: PD's router service is not used.
-	//
-	// Deprecated: leave it unset.
-	RouterClient bool
 }
 
 // Dialer makes connections. Its DialContext method works like that of net.Dialer, and is called with the network "tcp".
@@ -146,11 +142,6 @@ func (c *Client) UseKeyspace(k ports.Keyspace) {
 	}
 	c.calls.scopes.Store(&scopes)
 }
-
-// UseYield has no effect.
-//
-// Deprecated: the client does not yield to other goroutines.
-func (c *Client) UseYield(func()) {}
 
 // Timestamp implements [ports.Oracle].
 func (c *Client) Timestamp(deadline ports.Instant, tok ports.Tok, sink ports.Sink) {

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"pgregory.net/rapid"
 
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/ports"
@@ -151,51 +150,4 @@ func TestNotesAreInTheHash(t *testing.T) {
 	b.Note(2)
 	require.NotEqual(t, a.Hash(), b.Hash())
 	b.Logf("nothing listens")
-}
-
-// ParkWhile behaves like a loop around Park and resumes at the same events, even if the task is unparked early or its
-// function panics.
-func TestParkWhileMatchesParkLoop(t *testing.T) {
-	rapid.Check(t, func(rt *rapid.T) {
-		// For each iteration, draw whether the task is unparked early, whether it parks again, and whether it panics.
-		early := rapid.SliceOfN(rapid.Bool(), 1, 20).Draw(rt, "unparked early")
-		again := rapid.SliceOfN(rapid.Bool(), len(early), len(early)).Draw(rt, "again")
-		panics := rapid.SliceOfN(rapid.Bool(), len(early), len(early)).Draw(rt, "panics")
-		play := func(park func(*sim.Task, func() bool)) (log []string) {
-			w := newWorld(t)
-			turn := 0
-			task := w.Go("t", func(tk *sim.Task) {
-				wait := func() {
-					defer func() { log = append(log, fmt.Sprint("resumed at event ", w.Events(), " with ", recover())) }()
-					park(tk, func() bool {
-						require.Same(rt, tk, w.Current())
-						log = append(log, fmt.Sprint("turn at event ", w.Events()))
-						if early[turn] {
-							tk.Unpark()
-						}
-						if turn++; panics[turn-1] {
-							panic(turn)
-						}
-						return turn < len(early) && again[turn-1]
-					})
-				}
-				for turn < len(early) {
-					wait()
-				}
-			})
-			for !task.Done() {
-				w.Run(ports.Never, nil)
-				require.Nil(rt, w.Current())
-				task.Unpark()
-			}
-			return log
-		}
-		//lint:ignore SA1019 it is released, and has to keep working
-		deprecated := play((*sim.Task).ParkWhile)
-		require.Equal(rt, play(func(tk *sim.Task, f func() bool) {
-			for tk.Park(); f(); {
-				tk.Park()
-			}
-		}), deprecated)
-	})
 }

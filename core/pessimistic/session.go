@@ -75,12 +75,6 @@ func (s *Session) Init(c Config) {
 	*s = Session{config: c, readTS: c.StartTS, maxReadTS: c.StartTS, advancedTS: c.StartTS, issuedTS: c.StartTS}
 }
 
-// ContinueOptimistic is called after Init if the transaction has run optimistically until now, and so may have read any
-// key at start_ts. entries holds the reads that its omitted entries imply.
-//
-// Deprecated: Report the reads of an optimistic transaction to its session from the start, after [Session.NoteScan].
-func (s *Session) ContinueOptimistic(entries EntryReads) { s.hasRead, s.entries = true, entries }
-
 // Next takes the result of the last action and returns the next one.
 func (s *Session) Next(r *Result) Action {
 	switch s.awaited {

@@ -6,7 +6,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx/core/key"
-	"github.com/tikvx/tikvx/core/lock"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
 	"github.com/tikvx/tikvx/tests/coretest"
@@ -133,10 +132,4 @@ func TestBatchGetIsSplitBySize(t *testing.T) {
 	for _, keys := range []string{`["a"]`, `["b12345"]`, `["c" "d" "e"]`} {
 		require.Contains(t, text, "BatchGetRequest{Keys:"+keys)
 	}
-}
-
-func TestDeprecatedFillHeaderSetsTheOptions(t *testing.T) {
-	var hdr ports.Header
-	(&Options{NotFillCache: true, Committer: 7}).FillHeader(&hdr, &lock.Resolver{})
-	require.Equal(t, ports.Header{NotFillCache: true, ResolvedLocks: []ports.Timestamp{7}}, hdr)
 }

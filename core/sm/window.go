@@ -32,10 +32,6 @@ type Window struct {
 	// Serving means that the store has served a request of the lane, or redirected one from its queue, within
 	// [ports.SilenceLimit]: it is busy, not stuck.
 	Serving bool
-	// Shared is always false.
-	//
-	// Deprecated: a store whose queue stays full, however little this client sends, has no window.
-	Shared bool
 	// Backlog means that so many rollbacks are repeated at the store that they need a slot.
 	Backlog bool
 }

@@ -172,7 +172,7 @@ func (a *Acquire) markLocked(i int, ts ports.Timestamp) {
 	}
 	a.fan.Release(i)
 	if w.Batch.From == 0 {
-		a.firstLocked, a.firstLockedAt, a.firstTS = true, w.Data.batch.sentAt, ts
+		a.firstLocked, a.firstLockedAt = true, w.Data.batch.sentAt
 	}
 }
 

@@ -18,16 +18,6 @@ type Waiter interface {
 	Wake()
 }
 
-// InlineWaiter is a [Waiter] that can step a machine without resuming its caller.
-//
-// Deprecated: the driver never calls Await. Implement [Waiter].
-type InlineWaiter interface {
-	Waiter
-	// Await calls proceed whenever Wait would return, until proceed reports true, and returns the error of proceed. A
-	// panic in proceed propagates to the caller.
-	Await(ctx context.Context, proceed func(context.Context) (bool, error)) error
-}
-
 // Host defines how callers wait and where background operations are stepped. With the zero Host, callers block their
 // goroutines, and background operations run on a few goroutines of the driver. The zero Host is used in production, in
 // synctest bubbles, and for a simulated cluster that runs in real time.

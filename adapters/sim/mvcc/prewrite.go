@@ -16,11 +16,6 @@ type StoreState struct {
 	TxnSource uint64
 }
 
-// Terms is an earlier name of [StoreState].
-//
-// Deprecated: use [StoreState].
-type Terms = StoreState
-
 // Prewrite calls [Engine.PrewriteOn] with the state of a store that has served no reads.
 func (e *Engine) Prewrite(req *ports.PrewriteRequest, reply *ports.PrewriteReply) {
 	e.PrewriteOn(StoreState{}, req, reply)

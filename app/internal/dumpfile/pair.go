@@ -7,7 +7,6 @@ type (
 	Pair   = pairsort.Pair
 	Buffer = pairsort.Buffer
 	Sorter = pairsort.Sorter
-	Merger = pairsort.Merger
 )
 
 // Package pairsort documents these constants.

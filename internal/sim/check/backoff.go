@@ -95,7 +95,7 @@ const maxIdleBackoff = 20 * time.Millisecond
 // spent on a PD query does not count as backoff.
 func (m *Stores) checkIdleBackoff(a *clientState, e *callState, t *sim.Attempt) {
 	s := e.stall
-	if s.at == 0 || s.version != t.Header.Region || a.queriedAt >= s.at || t.Client.Locating() || a.limited {
+	if s.at == 0 || s.version != t.Header.Region || a.queriedAt >= s.at || t.Client.Locating() {
 		return
 	}
 	idle := a.idleTime(e, t)

@@ -66,8 +66,6 @@ const (
 type clientState struct {
 	client *sim.Client
 	stores []storeState
-	// limited is set by [Stores.HasStoreLimit].
-	limited bool
 	// served has the peer that last served each region.
 	served servedPeers
 	// lastErrorAt is the maximum of errorAt. An attempt that was sent later needs no lookup in that map.
@@ -168,12 +166,6 @@ func (m *Stores) RegionsLive(d time.Duration) { m.regionTTL = d }
 // ClientsForward declares that clients forward requests. Such clients also probe a store after the store has failed to
 // serve a call.
 func (m *Stores) ClientsForward() { m.forwarding = true }
-
-// HasStoreLimit declares that a client limits its requests in flight to a store. Its calls may then pause before any
-// attempt.
-//
-// Deprecated: It turns the check of backoffs off for the client. Report each wait with [Stores.Queued] instead.
-func (m *Stores) HasStoreLimit(c *sim.Client) { m.stateOf(c).limited = true }
 
 // Wrong returns the violations found so far, at most 32.
 func (m *Stores) Wrong() []string { return m.violations }

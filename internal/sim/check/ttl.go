@@ -140,11 +140,6 @@ func (m *Invariants) Locked(q *ports.PrewriteRequest, r *ports.PrewriteReply, at
 	}
 }
 
-// Beaten records that a transaction has sent a heartbeat.
-//
-// Deprecated: Use [Invariants.Renewed], which also checks the requested TTL.
-func (m *Invariants) Beaten(start ports.Timestamp) { m.txn(start).beatPending = true }
-
 // Clock updates the estimate of how far PD's clock is ahead of the simulated clock. The estimate is the largest offset
 // seen so far. An old timestamp underestimates the offset, so call Clock on every request to PD or a store.
 func (m *Invariants) Clock(at ports.Instant) {

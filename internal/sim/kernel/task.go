@@ -89,15 +89,6 @@ func (t *Task) Park() {
 	}
 }
 
-// ParkWhile parks the task, and does so again as long as f reports true.
-//
-// Deprecated: call [Task.Park] in a loop.
-func (t *Task) ParkWhile(f func() bool) {
-	for t.Park(); f(); {
-		t.Park()
-	}
-}
-
 // Unpark schedules a parked task to resume at the current time. If the task is running, its next Park returns
 // immediately. Repeated calls have the same effect as one.
 func (t *Task) Unpark() {

@@ -2,7 +2,6 @@ package network
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/tikvx/tikvx/internal/sim/kernel"
@@ -72,18 +71,6 @@ func (n *Network) Living() []*Client {
 
 // finished reports whether the client is closed and has no in-flight requests. Its timers may still fire.
 func (c *Client) finished() bool { return c.closed && c.Pending() == 0 }
-
-// ClientName returns the name of the client with an ID.
-//
-// Deprecated: Use [Client.Name].
-func (n *Network) ClientName(id uint64) string {
-	for _, c := range n.Clients {
-		if uint64(c.id) == id {
-			return c.name
-		}
-	}
-	return fmt.Sprintf("client %d", id)
-}
 
 // Submit implements [ports.Network].
 func (c *Client) Submit(

@@ -189,13 +189,6 @@ func proposesWithoutRead(req ports.Request) bool {
 	return false
 }
 
-// MergeSomewhere merges a region with one of its neighbours.
-//
-// Deprecated: Use [Groups.MergeAt].
-func (g *Groups) MergeSomewhere() {
-	g.MergeAt(g.Choose(choose.SiteVictim, len(g.Ordered)), g.Choose(choose.SiteCandidate, 2) == 1)
-}
-
 // MergeAt merges the region at index i into the next region. If below is set or the region is the last, it merges into
 // the previous region. If the merge cannot start, MergeAt moves a peer towards the neighbour's stores instead.
 func (g *Groups) MergeAt(i int, below bool) {

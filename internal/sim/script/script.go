@@ -245,14 +245,6 @@ func (l *Rules) Apply(a Action, req Request) (d time.Duration, applies bool) {
 	return 0, false
 }
 
-// Strikes is [Rules.Apply] for a request of API v1.
-//
-// Deprecated: Use [Rules.Apply].
-func (l *Rules) Strikes(a Action, client string, to ports.StoreID, req ports.Request) bool {
-	_, applies := l.Apply(a, Request{Client: client, To: to, Body: req})
-	return applies
-}
-
 func (r *rule) matches(req *Request) bool {
 	return (r.verb == ports.VerbNone || r.verb == req.Body.Verb()) && (r.store == 0 || r.store == req.To) &&
 		(r.client == "" || r.client == req.Client) && (!r.primary || targetsPrimary(req.Body)) &&
