@@ -36,12 +36,10 @@ var promised = []string{
 	module + "/adapters/pd",
 	module + "/adapters/prometheus",
 	module + "/adapters/sim",
-	module + "/internal/sim/check",
 	module + "/adapters/sim/control",
 	module + "/adapters/sim/embed",
 	module + "/adapters/sim/explore",
 	module + "/adapters/sim/explore/ledger",
-	module + "/internal/sim/load",
 	module + "/adapters/sim/serve",
 	module + "/adapters/sim/simtest",
 	module + "/adapters/sim/view",
@@ -54,7 +52,6 @@ var promised = []string{
 	module + "/app/table",
 	module + "/app/tuple",
 	module + "/core/sm",
-	module + "/tests/smtest",
 	module + "/ports",
 	module + "/ports/porttest",
 }
@@ -85,8 +82,7 @@ var lenders = []string{module + "/internal/drive"}
 var growing = map[string]bool{
 	"adapters/sim.NumFaults": true, "adapters/sim.Sites": true, "adapters/sim.AllFaults": true,
 	"adapters/sim.OptimisticFaults": true, "adapters/sim.Counts": true, "adapters/sim/explore.Budget": true,
-	"internal/sim/load.NumAdminJobs": true, "internal/sim/load.NumIllnesses": true,
-	"internal/sim/load.AdminLoad.Jobs": true, "app/dump.Version": true,
+	"app/dump.Version": true,
 	"ports.EventKinds": true, "ports.FactKinds": true, "ports.FaultKinds": true, "ports.Verbs": true,
 }
 
