@@ -37,6 +37,7 @@ func TestTree(t *testing.T) {
 		t.Error(f)
 	}
 	require.Empty(t, unused, "unused exceptions")
+	require.ElementsMatch(t, surface, importable(pkgs), "list a package that users need, and put any other in internal")
 	require.Empty(t, innerLayerDeps(g), "ports, core and app depend only on the standard library and x/text")
 	require.Empty(t, extraModules(g), "the root package brings modules that kvproto, grpc and pd/client do not")
 }

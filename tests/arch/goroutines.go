@@ -5,10 +5,10 @@ import (
 	"go/types"
 )
 
-// checkGoroutines requires app and its subpackages to start goroutines with Driver.Go. A simulation cannot be sure of
-// the order of other goroutines, so its runs might not repeat.
+// checkGoroutines requires app, its subpackages and the driver to start goroutines with Driver.Go. A simulation cannot
+// be sure of the order of other goroutines, so its runs might not repeat.
 func checkGoroutines(p *pkg) []violation {
-	if !within(p.path, "app") {
+	if !within(p.path, "app") && !within(p.path, "internal/drive") {
 		return nil
 	}
 	var violations []violation

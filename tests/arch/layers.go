@@ -79,7 +79,7 @@ var layers = []layer{
 	{name: "safelog", folders: []string{"internal/safelog"}, library: true, api: true},
 	{name: "errscope", folders: []string{"internal/errscope"}, library: true},
 	{name: "merge", folders: []string{"internal/merge"}, imports: []string{"ports", "core"}, library: true},
-	{name: "app", folders: []string{"app"},
+	{name: "app", folders: []string{"app", "internal/drive"},
 		imports: []string{
 			"ports", "core", "textfile", "tuplecodec", "retrylog", "safelog", "diskspace", "tempfile", "errscope",
 			"barriers", "jsonbytes", "feedlag", "merge",
@@ -134,11 +134,12 @@ var layers = []layer{
 	{name: "sim/pd", folders: []string{"internal/sim/pd"},
 		imports: []string{"ports", "sim/choose", "sim/kernel", "sim/mvcc", "sim/store", "sim/region"}, library: true},
 	// Only the Wall clock makes system calls.
-	{name: "sim", folders: []string{"adapters/sim"}, imports: append([]string{"ports"}, simParts...),
+	{name: "sim", folders: []string{"adapters/sim", "internal/sim"}, imports: append([]string{"ports"}, simParts...),
 		modules: []string{sys}, library: true},
-	{name: "sim with client", folders: []string{
-		"adapters/sim/embed", "internal/sim/load", "adapters/sim/explore",
-	}, imports: append([]string{"ports", "core", "app", "query", "sim"}, simParts...), library: true, isTestSupport: true},
+	{name: "sim with client", folders: []string{"adapters/sim/embed", "adapters/sim/explore"},
+		imports: append([]string{"ports", "core", "app", "query", "sim"}, simParts...), library: true, isTestSupport: true},
+	{name: "sim/load", folders: []string{"internal/sim/load"},
+		imports: append([]string{"ports", "core", "app", "query", "sim", "sim with client"}, simParts...), library: true},
 	{name: "sim/hostnet", folders: []string{"internal/sim/hostnet"}, library: true},
 	// simtest registers flags in test binaries, so it is not a library layer.
 	{name: "simtest", folders: []string{"adapters/sim/simtest"},
@@ -177,8 +178,8 @@ var layers = []layer{
 
 var belowRoot = []string{
 	"ports", "core", "app", "query", "clock", "dial", "wire", "grpc", "pd", "prometheus", "otel", "debug",
-	"sim", "sim with client", "sim/serve", "sim/control", "sim/view", "textfile", "tuplecodec", "safelog", "table",
-	"tableformat", "jsonbytes",
+	"sim", "sim with client", "sim/load", "sim/serve", "sim/control", "sim/view", "textfile", "tuplecodec", "safelog",
+	"table", "tableformat", "jsonbytes",
 }
 
 // simParts lists the layers that make up the simulated cluster.

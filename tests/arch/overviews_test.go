@@ -14,7 +14,7 @@ import (
 
 // buildingBlocks are the packages of app and adapters that programs do not import. The root package's comment may omit
 // them.
-var buildingBlocks = []string{"app/audit", "internal/drive", "app/record", "internal/dial", "internal/wire"}
+var buildingBlocks = []string{"app/audit", "app/record"}
 
 // publicPackages returns the importable packages directly below the given folders.
 func publicPackages(t *testing.T, folders ...string) []string {

@@ -198,3 +198,13 @@ func TestExceptionCoversOnlyItsFileAndPhrase(t *testing.T) {
 	require.Equal(t, []violation{at("a.go", "variable y"), at("c.go", "variable x")}, left)
 	require.Equal(t, []exception{other}, unused)
 }
+
+func TestImportablePackages(t *testing.T) {
+	sources := map[string][]byte{"app/onlytests/a_test.go": []byte("package a")}
+	for _, folder := range []string{"app/new", "extra", "app/internal/a", "internal/a", "core/a", "tests/a", "cmd/a"} {
+		sources[folder+"/a.go"] = []byte("package a")
+	}
+	pkgs, err := parseTree(sources)
+	require.NoError(t, err)
+	require.ElementsMatch(t, []string{"app/new", "extra"}, importable(pkgs))
+}

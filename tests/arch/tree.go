@@ -69,6 +69,7 @@ var rules = []rule{
 	{"size", checkSize},
 	{"names", checkNames},
 	{"enums", checkEnums},
+	{"deprecated", checkDeprecated},
 }
 
 // parseTree groups Go sources by folder. Keys are slash-separated paths relative to the module.
@@ -169,6 +170,7 @@ func checkAll(pkgs map[string]*pkg) []violation { return apply(rules, pkgs) }
 func checkUntyped(pkgs map[string]*pkg) []violation {
 	return apply([]rule{
 		{"imports", checkImports}, {"pure", checkHiddenFiles}, {"size", checkSize}, {"names", checkNames},
+		{"deprecated", checkDeprecated},
 	}, pkgs)
 }
 

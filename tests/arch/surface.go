@@ -1,0 +1,47 @@
+package arch
+
+import (
+	"slices"
+	"strings"
+)
+
+// surface lists the library's packages that other modules can import, apart from those in core.
+var surface = []string{
+	".",
+	"adapters/clock", "adapters/debug", "adapters/grpc", "adapters/otel", "adapters/pd", "adapters/prometheus",
+	"adapters/sim", "adapters/sim/control", "adapters/sim/embed", "adapters/sim/explore", "adapters/sim/explore/ledger",
+	"adapters/sim/mvcc", "adapters/sim/serve", "adapters/sim/simtest", "adapters/sim/view",
+	"app", "app/audit", "app/backup", "app/dump", "app/feed", "app/lease", "app/query", "app/record", "app/table",
+	"app/tuple",
+	"ports", "ports/porttest", "ports/redact",
+}
+
+// importable returns the packages that must be in [surface]. Commands, examples and tests are no part of the library.
+func importable(pkgs map[string]*pkg) []string {
+	var paths []string
+	for _, p := range pkgs {
+		folders := strings.Split(p.path, "/")
+		exempt := slices.Contains([]string{"core", "cmd", "examples", "proptest", "tests"}, folders[0])
+		if !exempt && len(p.files) > 0 && !slices.Contains(folders, "internal") {
+			paths = append(paths, p.path)
+		}
+	}
+	return paths
+}
+
+// checkDeprecated rejects deprecation notices. A name that is replaced goes, with a step in the changelog. The module
+// clientgo is exempt, because it has client-go's names.
+func checkDeprecated(p *pkg) []violation {
+	if within(p.path, "clientgo") {
+		return nil
+	}
+	var violations []violation
+	for _, f := range p.files {
+		for _, group := range f.ast.Comments {
+			if strings.Contains("\n"+group.Text(), "\nDeprecated:") {
+				violations = append(violations, p.at(group, "delete the name, and give the step in CHANGELOG.md"))
+			}
+		}
+	}
+	return violations
+}
