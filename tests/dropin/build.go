@@ -111,7 +111,7 @@ func publish(ctx context.Context, dir string) (env []string, _ error) {
 	git := []string{"git", "-c", "user.name=dropin", "-c", "user.email=dropin@example.com", "--git-dir", repository}
 	for _, args := range [][]string{
 		{"init", "--quiet", "--bare"},
-		{"--work-tree", ".", "add", "--", "*.go", "*go.mod", "*go.sum", "adapters", "app"},
+		{"--work-tree", ".", "add", "--", "*.go", "*go.mod", "*go.sum", "adapters", "app", "internal"},
 		{"--work-tree", ".", "commit", "--quiet", "--no-gpg-sign", "--no-verify", "--message", "release"},
 		{"update-ref", "refs/tags/v0.1.0", "HEAD"},
 		{"update-ref", "refs/tags/clientgo/v2.0.0", "HEAD"},

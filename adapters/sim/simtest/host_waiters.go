@@ -40,7 +40,8 @@ func waitsInModule(state, frames, module string) bool {
 		return false
 	}
 	for line := range strings.Lines(frames) {
-		if strings.HasPrefix(line, "github.com/tikvx/tikvx/adapters/sim/") {
+		if strings.HasPrefix(line, "github.com/tikvx/tikvx/adapters/sim/") ||
+			strings.HasPrefix(line, "github.com/tikvx/tikvx/internal/sim/") {
 			return false
 		}
 		if isOfModule(line, module) {

@@ -52,7 +52,7 @@ func parseAPI(t *testing.T) (files []*ast.File) {
 		switch {
 		case err != nil:
 			return err
-		case d.IsDir() && slices.Contains([]string{"drive", "record", "audit", "internal", "testdata"}, d.Name()):
+		case d.IsDir() && slices.Contains([]string{"record", "audit", "internal", "testdata"}, d.Name()):
 			return filepath.SkipDir
 		case !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go"):
 			return nil
