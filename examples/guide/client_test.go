@@ -71,12 +71,12 @@ func TestExamplesNameTheViolatedIndex(t *testing.T) {
 				}, opts...)
 			}
 			w.NoErr(register("1", "ada"))
-			email, taken := takenEmail(register("2", "ada"))
+			email, taken := TakenEmail(register("2", "ada"))
 			require.True(w, taken)
 			require.Equal(w, "ada", email)
 			err := register("1", "bob")
 			require.ErrorIs(w, err, tikvx.ErrKeyExists)
-			_, taken = takenEmail(err)
+			_, taken = TakenEmail(err)
 			require.False(w, taken)
 		})
 	}
@@ -85,7 +85,7 @@ func TestExamplesNameTheViolatedIndex(t *testing.T) {
 func TestExamplesSampleAHotKey(t *testing.T) {
 	simulate(t, func(w *simtest.World, _ *tikvx.Client) {
 		var log strings.Builder
-		db := w.Client("sampled", tikvx.WithHooks(&keySampler{log: slog.New(slog.NewTextHandler(&log, nil))}))
+		db := w.Client("sampled", tikvx.WithHooks(&KeySampler{Log: slog.New(slog.NewTextHandler(&log, nil))}))
 		for range 200 {
 			_, err := db.Get(w.Context(), users.Key("ada"))
 			require.ErrorIs(w, err, tikvx.ErrNotFound)

@@ -12,8 +12,12 @@ import (
 	"github.com/tikvx/tikvx/app/tuple"
 )
 
-// countIn counts a city's people by scanning the keys of an index.
-func countIn(ctx context.Context, r tikvx.Reader, city string) (n int, _ error) {
+// CountIn counts a city's people by scanning the keys of an index. This costs writers nothing, but reads every entry,
+// so it suits small or rare counts. For large counts that are read often, see [PutPerson].
+//
+// If the table's records expire, count the records that its Scan returns instead. An expiry leaves index entries behind
+// until the next sweep, and never updates a counter.
+func CountIn(ctx context.Context, r tikvx.Reader, city string) (n int, _ error) {
 	entries := byCity.With(city).Range()
 	if _, _, err := people.Page(ctx, r, table.Query{Range: entries, Limit: 1}); err != nil {
 		return 0, err // for example, the index is not ready
@@ -27,7 +31,7 @@ func countIn(ctx context.Context, r tikvx.Reader, city string) (n int, _ error) 
 	return n, nil
 }
 
-// populations has a counter for each city. The counters are right only if putPerson and deletePerson have made all
+// populations has a counter for each city. The counters are right only if PutPerson and DeletePerson have made all
 // writes of the table, from its first record on.
 var populations = tuple.Of1[string](space.Sub("population"))
 
@@ -36,9 +40,12 @@ func population(ctx context.Context, r tikvx.Reader, city string) (int, error) {
 	return parseCounter(r.Get(ctx, populations.Key(city)))
 }
 
-// putPerson adds or replaces a person, and updates the counters. It derives their changes from the stored record, so
-// it is safe to repeat after an unknown outcome.
-func putPerson(ctx context.Context, db *tikvx.Client, p person) error {
+// PutPerson adds or replaces a person, and updates the counters in the record's transaction. It derives their changes
+// from the stored record, so it is safe to repeat after an unknown outcome.
+//
+// A counter suits large counts that are read often. Every write must use PutPerson or [DeletePerson], from the table's
+// first record on. The counter is a hot key: its writers commit one at a time.
+func PutPerson(ctx context.Context, db *tikvx.Client, p person) error {
 	return db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
 		changes := map[string]int{p.City: 1}
 		switch old, err := people.Get(ctx, tx, ids.Key(p.ID)); {
@@ -54,8 +61,8 @@ func putPerson(ctx context.Context, db *tikvx.Client, p person) error {
 	}, tikvx.Pessimistic())
 }
 
-// deletePerson deletes a person, who need not exist, and updates the counter. It is safe to repeat.
-func deletePerson(ctx context.Context, db *tikvx.Client, id string) error {
+// DeletePerson deletes a person, who need not exist, and updates the counter. It is safe to repeat.
+func DeletePerson(ctx context.Context, db *tikvx.Client, id string) error {
 	return db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
 		old, err := people.Get(ctx, tx, ids.Key(id))
 		if errors.Is(err, tikvx.ErrNotFound) {

@@ -39,7 +39,7 @@ func countersMatchRecords(data map[string][]byte) error {
 
 func requirePopulation(w *simtest.World, db *tikvx.Client, city string, want int) {
 	s := snapshot(w, db)
-	scanned, err := countIn(w.Context(), s, city)
+	scanned, err := CountIn(w.Context(), s, city)
 	w.NoErr(err)
 	counted, err := population(w.Context(), s, city)
 	w.NoErr(err)
@@ -49,24 +49,24 @@ func requirePopulation(w *simtest.World, db *tikvx.Client, city string, want int
 // All processes write the same person, and repeat their calls after kills and unknown outcomes.
 func TestCountersAlwaysMatchRecords(t *testing.T) {
 	simtest.Check(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
-		w.NoErr(putPerson(w.Context(), db, person{ID: "1", City: "Rome"}))
+		w.NoErr(PutPerson(w.Context(), db, person{ID: "1", City: "Rome"}))
 		w.Always("the counters match the records", countersMatchRecords)
 		for _, city := range []string{"Bern", "Oslo"} {
 			retryingProcess(w, city, func(ctx context.Context, db *tikvx.Client) error {
-				return putPerson(ctx, db, person{ID: "1", City: city})
+				return PutPerson(ctx, db, person{ID: "1", City: city})
 			})
 		}
 		retryingProcess(w, "eraser", func(ctx context.Context, db *tikvx.Client) error {
-			return deletePerson(ctx, db, "1")
+			return DeletePerson(ctx, db, "1")
 		})
 		w.Wait()
-		w.NoErr(putPerson(w.Context(), db, person{ID: "1", City: "Oslo"}))
+		w.NoErr(PutPerson(w.Context(), db, person{ID: "1", City: "Oslo"}))
 		requirePopulation(w, db, "Bern", 0)
 		requirePopulation(w, db, "Oslo", 1)
 	})
 }
 
-// The transactions read before they lock, as putPerson does, and half of them move a person in the opposite direction.
+// The transactions read before they lock, as PutPerson does, and half of them move a person in the opposite direction.
 func TestWritersOfCountersTakeTurnsWithoutRetries(t *testing.T) {
 	simulate(t, func(w *simtest.World, db *tikvx.Client) {
 		attempts := 0
@@ -91,11 +91,11 @@ func TestWritersOfCountersTakeTurnsWithoutRetries(t *testing.T) {
 func TestRejectedWritesLeaveTheCounters(t *testing.T) {
 	simulate(t, func(w *simtest.World, db *tikvx.Client) {
 		ctx, ada := w.Context(), person{ID: "1", Email: "a", City: "Oslo"}
-		w.NoErr(errors.Join(putPerson(ctx, db, ada), putPerson(ctx, db, person{ID: "2", City: "Oslo Nord"})))
-		require.ErrorIs(w, putPerson(ctx, db, person{ID: "3", Email: "a", City: "Oslo"}), tikvx.ErrKeyExists)
-		require.ErrorIs(w, putPerson(ctx, db, person{ID: "1", Email: "a", City: "\xff"}), tikvx.ErrMisuse)
+		w.NoErr(errors.Join(PutPerson(ctx, db, ada), PutPerson(ctx, db, person{ID: "2", City: "Oslo Nord"})))
+		require.ErrorIs(w, PutPerson(ctx, db, person{ID: "3", Email: "a", City: "Oslo"}), tikvx.ErrKeyExists)
+		require.ErrorIs(w, PutPerson(ctx, db, person{ID: "1", Email: "a", City: "\xff"}), tikvx.ErrMisuse)
 		put(w, db, populations.Key("Bern"), "many")
-		require.ErrorIs(w, putPerson(ctx, db, person{ID: "1", Email: "a", City: "Bern"}), strconv.ErrSyntax)
+		require.ErrorIs(w, PutPerson(ctx, db, person{ID: "1", Email: "a", City: "Bern"}), strconv.ErrSyntax)
 		requirePopulation(w, db, "Oslo", 1)
 		requirePopulation(w, db, "\xff", 0)
 	})
@@ -105,7 +105,7 @@ func TestCountFailsUnlessItsIndexIsReady(t *testing.T) {
 	earlier := table.New(tuple.Space(ids), func(p person) []byte { return ids.Key(p.ID) })
 	simulate(t, func(w *simtest.World, db *tikvx.Client) {
 		w.NoErr(store(w, db, earlier, person{ID: "1", City: "Oslo"}))
-		_, err := countIn(w.Context(), snapshot(w, db), "Oslo")
+		_, err := CountIn(w.Context(), snapshot(w, db), "Oslo")
 		require.ErrorIs(w, err, table.ErrNotReady)
 	})
 }

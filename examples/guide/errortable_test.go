@@ -35,7 +35,7 @@ func errorCodes(t *testing.T) map[string]tikvx.Code {
 
 // The guide's table has one complete row for each error code, and agrees with Retryable.
 func TestPagesListEveryErrorCode(t *testing.T) {
-	guide, err := os.ReadFile("../../docs/guide/errors.md")
+	guide, err := os.ReadFile("../../docs/errors.md")
 	require.NoError(t, err)
 	row := regexp.MustCompile("(?m)^\\| `(Err\\w+)` \\| [^|]+ \\| (?:no|maybe) \\| (yes|no) \\| [^|]+ \\|\r?$")
 	codes := errorCodes(t)
@@ -45,5 +45,5 @@ func TestPagesListEveryErrorCode(t *testing.T) {
 		require.Equal(t, retryable, m[2] == "yes", m[1])
 		delete(codes, m[1])
 	}
-	require.Empty(t, codes, "codes without a row in docs/guide/errors.md")
+	require.Empty(t, codes, "codes without a row in docs/errors.md")
 }

@@ -9,8 +9,9 @@ import (
 
 var errStaleETag = errors.New("the value has changed")
 
-// putIfMatch replaces a value if its ETag is still the given one, and returns the new ETag.
-func putIfMatch(
+// PutIfMatch replaces a value if its ETag is still the given one, and returns the new ETag. The ETag is the value's
+// commit timestamp, which each write of the key changes.
+func PutIfMatch(
 	ctx context.Context, db *tikvx.Client, key, value []byte, etag tikvx.Timestamp,
 ) (tikvx.Timestamp, error) {
 	var commit tikvx.Commit

@@ -9,15 +9,19 @@ import (
 	"github.com/tikvx/tikvx/app/tuple"
 )
 
-// keySampler is a hook that logs the first key of every hundredth request.
-type keySampler struct {
-	log      *slog.Logger
+// KeySampler is a hook that logs the first key of every hundredth request, to find a hot prefix.
+//
+// Pass tikvx.WithHooks(&KeySampler{Log: slog.Default()}) to Open. The sampler sees only that client's reads and writes.
+// Remove it when you have the answer, since it costs a goroutine for each request and writes keys to your log.
+type KeySampler struct {
+	Log      *slog.Logger
 	requests atomic.Uint64
 }
 
-func (s *keySampler) Admit(ctx context.Context, _ tikvx.RequestStart, key []byte) (tag []byte, err error) {
+// Admit implements [tikvx.AdmitHook]. It admits every request.
+func (s *KeySampler) Admit(ctx context.Context, _ tikvx.RequestStart, key []byte) (tag []byte, err error) {
 	if s.requests.Add(1)%100 == 0 {
-		s.log.InfoContext(ctx, "sampled request", "key", tuple.Format(key))
+		s.Log.InfoContext(ctx, "sampled request", "key", tuple.Format(key))
 	}
 	return nil, nil
 }

@@ -109,7 +109,7 @@ func TestMigrationOvertakesABusyWriter(t *testing.T) {
 // A writer changes a record during each attempt. If it converts the record, the next attempt has less to write.
 func TestMigrationNeedsBusyWritersToStoreTheNewVersion(t *testing.T) {
 	for _, c := range []struct {
-		writer  upgrader[product]
+		writer  Upgrader[product]
 		options []tikvx.TxnOption
 		want    error
 	}{
@@ -132,7 +132,7 @@ func TestMigrationNeedsBusyWritersToStoreTheNewVersion(t *testing.T) {
 				return toCents(ctx, tx, p)
 			}
 			job := w.Client("job", tikvx.WithDefaultTimeout(time.Second), tikvx.WithTxnDefaults(c.options...))
-			require.ErrorIs(w, migrate(w.Context(), job, products, productIDs.Range(), upgrade, nil), c.want)
+			require.ErrorIs(w, Migrate(w.Context(), job, products, productIDs.Range(), upgrade, nil), c.want)
 			if c.want == nil {
 				require.Equal(w, 2, requireCents(w, db, 3))
 			}
@@ -148,10 +148,10 @@ func TestMigrationOfASlowPageTimesOut(t *testing.T) {
 			time.Sleep(35 * time.Second) // virtual time
 			return toCents(ctx, tx, p)
 		}
-		require.ErrorIs(w, migrate(w.Context(), db, products, productIDs.Range(), slow, nil), tikvx.ErrUnavailable)
+		require.ErrorIs(w, Migrate(w.Context(), db, products, productIDs.Range(), slow, nil), tikvx.ErrUnavailable)
 		ctx, cancel := context.WithTimeout(w.Context(), time.Hour)
 		defer cancel()
-		require.ErrorIs(w, migrate(ctx, db, products, productIDs.Range(), slow, nil), tikvx.ErrTxnTooOld)
+		require.ErrorIs(w, Migrate(ctx, db, products, productIDs.Range(), slow, nil), tikvx.ErrTxnTooOld)
 	})
 }
 
@@ -174,7 +174,7 @@ func TestMigrationRereadsAPageAfterAConflictAndASplit(t *testing.T) {
 				return toCents(ctx, tx, p)
 			}
 			job := w.Client("job", tikvx.WithTxnDefaults(options...))
-			w.NoErr(migrate(ctx, job, products, productIDs.Range(), upgrade, func(r tikvx.RangeReport) {
+			w.NoErr(Migrate(ctx, job, products, productIDs.Range(), upgrade, func(r tikvx.RangeReport) {
 				regions = r.Regions
 			}))
 			require.Equal(w, 1, requireCents(w, db, productCount-1))
@@ -231,9 +231,9 @@ func TestMigrationUpdatesACounterWithItsPages(t *testing.T) {
 			n, err := parseCounter(tx.Get(ctx, counter))
 			return true, errors.Join(err, tx.Put(counter, []byte(strconv.Itoa(n+1))))
 		}
-		require.ErrorIs(w, migrate(ctx, db, products, productIDs.Range(), upgrade, nil), failure)
+		require.ErrorIs(w, Migrate(ctx, db, products, productIDs.Range(), upgrade, nil), failure)
 		failure = nil
-		w.NoErr(migrate(ctx, db, products, productIDs.Range(), upgrade, nil))
+		w.NoErr(Migrate(ctx, db, products, productIDs.Range(), upgrade, nil))
 		requireCents(w, db, productCount)
 		converted, err := parseCounter(snapshot(w, db).Get(ctx, counter))
 		w.NoErr(err)
@@ -268,7 +268,7 @@ func TestMigrationOvertakesExpiringRecords(t *testing.T) {
 				return changed, nil
 			}
 			job := w.Client("job", tikvx.WithDefaultTimeout(count*interval/2), tikvx.WithTxnDefaults(option))
-			require.NoError(w, migrate(ctx, job, sessions, sessionIDs.Range(), upgrade, nil), "%T", option)
+			require.NoError(w, Migrate(ctx, job, sessions, sessionIDs.Range(), upgrade, nil), "%T", option)
 			live, _, err := sessions.Page(ctx, snapshot(w, db), table.Query{Range: sessionIDs.Range(), Limit: count})
 			w.NoErr(err)
 			require.Greater(w, len(live), count/3, "the migration has waited for the sessions to expire")

@@ -120,7 +120,7 @@ var recipes = map[string]struct {
 	"nextNumber": {
 		contents{odd: "-1"},
 		func(ctx context.Context, db *tikvx.Client, _ int) error {
-			_, err := nextNumber(ctx, db, []byte(odd))
+			_, err := NextNumber(ctx, db, []byte(odd))
 			return err
 		},
 		func(data contents, _ int) bool {
@@ -167,7 +167,7 @@ var recipes = map[string]struct {
 	},
 	"setEmail": {
 		contents{string(users.Key(odd)): "old", string(emails.Key("old")): odd},
-		func(ctx context.Context, db *tikvx.Client, i int) error { return setEmail(ctx, db, names[i], odd) },
+		func(ctx context.Context, db *tikvx.Client, i int) error { return SetEmail(ctx, db, names[i], odd) },
 		func(data contents, i int) bool {
 			_, taken := data[string(emails.Key(odd))]
 			delete(data, string(emails.Key(data[string(users.Key(names[i]))])))
@@ -179,7 +179,7 @@ var recipes = map[string]struct {
 	"placeOrder": {
 		contents{},
 		func(ctx context.Context, db *tikvx.Client, i int) error {
-			return placeOrder(ctx, db, odd, math.MaxUint64, []byte(names[i]))
+			return PlaceOrder(ctx, db, odd, math.MaxUint64, []byte(names[i]))
 		},
 		func(data contents, i int) bool {
 			isFirst := len(data) == 0
@@ -206,17 +206,17 @@ func TestRecipesStoreWhatTheyReport(t *testing.T) {
 	}
 }
 
-// relay is not atomic, so only nil promises anything.
+// Relay is not atomic, so only nil promises anything.
 func TestRelayFinishesWhatItReports(t *testing.T) {
 	simtest.Check(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
 		want, messages, published := contents{}, contents{}, contents{}
 		for _, id := range []string{"", "\x00", "\x00\x00"} {
-			w.NoErr(placeOrder(w.Context(), db, odd+id, 0, []byte(odd+id)))
+			w.NoErr(PlaceOrder(w.Context(), db, odd+id, 0, []byte(odd+id)))
 			want.set(orders.Key(odd+id, 0), odd+id)
 			messages[tuple.Format(outbox.Key(odd+id, 0))] = odd + id
 		}
 		errs := twoCallers(w, func(ctx context.Context, _ int) error {
-			return relay(ctx, db, func(id string, m []byte) error {
+			return Relay(ctx, db, func(id string, m []byte) error {
 				published[id] = string(m)
 				return nil
 			})
@@ -305,18 +305,18 @@ func TestUpdateWithinDoesNotResolveANestedTransaction(t *testing.T) {
 func TestRecipesRejectWhatTheyCannotStore(t *testing.T) {
 	simulate(t, func(w *simtest.World, db *tikvx.Client) {
 		ctx, long := w.Context(), strings.Repeat("k", db.Limits().Key)
-		w.NoErr(setEmail(ctx, db, "1", "old"))
+		w.NoErr(SetEmail(ctx, db, "1", "old"))
 		put(w, db, []byte("counter"), "41\n")
 		before := readContents(w, db)
-		_, unreadable := nextNumber(ctx, db, []byte("counter"))
+		_, unreadable := NextNumber(ctx, db, []byte("counter"))
 		for i, err := range []error{
 			unreadable,
 			signUp(ctx, db, person{ID: odd}),
 			signUp(ctx, db, person{Name: odd}),
 			signUp(ctx, db, person{Name: long}), // only the index entry is too large
-			setEmail(ctx, db, "1", long),
-			setEmail(ctx, db, "1", ""),
-			placeOrder(ctx, db, "ada", 1, nil),
+			SetEmail(ctx, db, "1", long),
+			SetEmail(ctx, db, "1", ""),
+			PlaceOrder(ctx, db, "ada", 1, nil),
 			importRows(ctx, db, stream("v", nil, "a", "")),
 		} {
 			require.Equal(w, tikvx.Aborted, tikvx.OutcomeOf(err), "call %d", i)

@@ -47,21 +47,21 @@ func TestOutboxPublishesExactlyTheStoredOrders(t *testing.T) {
 			published[id] = string(message)
 			return nil
 		}
-		w.NoErr(placeOrder(w.Context(), db, "ada", 2, []byte("book")))
+		w.NoErr(PlaceOrder(w.Context(), db, "ada", 2, []byte("book")))
 		w.Process("shop", func(ctx context.Context, db *tikvx.Client) error {
-			w.Sometimes("an order is placed", placeOrder(ctx, db, "ada", 1, []byte("pen")) == nil)
+			w.Sometimes("an order is placed", PlaceOrder(ctx, db, "ada", 1, []byte("pen")) == nil)
 			return nil
 		})
-		retryingProcess(w, "relay", func(ctx context.Context, db *tikvx.Client) error { return relay(ctx, db, publish) })
+		retryingProcess(w, "relay", func(ctx context.Context, db *tikvx.Client) error { return Relay(ctx, db, publish) })
 		w.Wait()
-		if err := placeOrder(w.Context(), db, "ada", 1, []byte("pen")); err != nil {
+		if err := PlaceOrder(w.Context(), db, "ada", 1, []byte("pen")); err != nil {
 			require.ErrorIs(w, err, tikvx.ErrKeyExists)
 		}
-		require.ErrorIs(w, placeOrder(w.Context(), db, "ada", 2, []byte("duplicate")), tikvx.ErrKeyExists)
-		w.NoErr(relay(w.Context(), db, publish))
+		require.ErrorIs(w, PlaceOrder(w.Context(), db, "ada", 2, []byte("duplicate")), tikvx.ErrKeyExists)
+		w.NoErr(Relay(w.Context(), db, publish))
 		require.Equal(w, map[string]string{
 			tuple.Format(outbox.Key("ada", 1)): "pen", tuple.Format(outbox.Key("ada", 2)): "book",
 		}, published)
-		w.NoErr(relay(w.Context(), db, func(id string, _ []byte) error { return fmt.Errorf("%s is left", id) }))
+		w.NoErr(Relay(w.Context(), db, func(id string, _ []byte) error { return fmt.Errorf("%s is left", id) }))
 	})
 }

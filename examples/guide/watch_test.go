@@ -21,13 +21,13 @@ func TestMirrorCatchesUpAfterFaults(t *testing.T) {
 		})
 		w.Go("writer", func(ctx context.Context) error {
 			for _, email := range []string{"older@example.com", "old@example.com"} {
-				_ = setEmail(ctx, db, "1", email) // any outcome will do
+				_ = SetEmail(ctx, db, "1", email) // any outcome will do
 				time.Sleep(time.Second)
 			}
 			return nil
 		})
 		w.Wait()
-		w.NoErr(setEmail(w.Context(), db, "1", "new@example.com"))
+		w.NoErr(SetEmail(w.Context(), db, "1", "new@example.com"))
 		want := map[string]string{string(emails.Key("new@example.com")): "1"}
 		for began := time.Now(); !maps.Equal(<-copies, want); {
 			require.Less(w, time.Since(began), time.Minute)

@@ -23,12 +23,12 @@ func TestEndlessWorkerPublishesDespiteKills(t *testing.T) {
 		worker := func(ctx context.Context, db *tikvx.Client) {
 			for ctx.Err() == nil {
 				round, cancel := context.WithTimeout(ctx, 2*time.Second)
-				_ = relay(round, db, publish) // the next round retries
+				_ = Relay(round, db, publish) // the next round retries
 				cancel()
 				time.Sleep(5 * time.Second)
 			}
 		}
-		w.NoErr(placeOrder(w.Context(), db, "ada", 1, []byte("pen")))
+		w.NoErr(PlaceOrder(w.Context(), db, "ada", 1, []byte("pen")))
 
 		runWorker := func(ctx context.Context, db *tikvx.Client) error {
 			ctx, cancel := context.WithCancel(ctx)
