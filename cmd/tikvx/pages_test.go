@@ -3,7 +3,7 @@
 // The tests in this file run the commands of README.md, CONTRIBUTING.md and the pages in docs. "make docs" runs all
 // pages; "make test" runs the README, and checks only the names of commands and flags in the others. To run one page:
 //
-//	go test ./cmd/tikvx -run TestCommandsOfPages -pages guide.md
+//	go test ./cmd/tikvx -run TestCommandsOfPages -pages tutorial.md
 //
 // A comment on the line before a fenced block changes how the block is treated:
 //

@@ -29,7 +29,7 @@ var guaranteeSections = []guaranteeSection{
 	{"guarantees.md", "# Guarantees", guarantees},
 	{"reference/guarantees.md", "# Guarantees", referenceGuarantees},
 	{"reference/query.md", "## Guarantees for engines", engineGuarantees},
-	{"guide/concurrency.md", "### Cheaper recipes", recipes},
+	{"transactions.md", "### Cheaper recipes", recipes},
 }
 
 // guarantees lists the guarantees of docs/guarantees.md.
