@@ -18,7 +18,7 @@ type KeySampler struct {
 	requests atomic.Uint64
 }
 
-// Admit implements [tikvx.AdmitHook]. It admits every request.
+// Admit implements app.AdmitHook. It admits every request.
 func (s *KeySampler) Admit(ctx context.Context, _ tikvx.RequestStart, key []byte) (tag []byte, err error) {
 	if s.requests.Add(1)%100 == 0 {
 		s.Log.InfoContext(ctx, "sampled request", "key", tuple.Format(key))
