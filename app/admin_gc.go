@@ -21,8 +21,15 @@ import (
 // concurrently, and may be cancelled or repeated at any time. A round scans the locks of every region, eight
 // regions at a time unless [Admin.WithParallel] is set.
 //
+// # PD 8.5
+//
 // On PD 8.5 the call publishes the safe point in PD's etcd, as TiDB does. It fails with [ErrUnsupported] if it may not
-// write there.
+// write there. Global barriers and the GC of one keyspace fail with ErrUnsupported too. GC barriers are stored as PD's
+// service safe points, which BR and TiCDC also use.
+//
+// You can upgrade PD at any time; a running GC round then starts over. After you have downgraded all PD members from a
+// build of PD's master branch, delete the etcd key "/pd/<cluster id>/gc/gc_state_revision". While that key exists, GC
+// assumes the newer PD, and cannot publish its safe point.
 func (a *Admin) GC(ctx context.Context, keep time.Duration, opts ...GCOption) (_ GCReport, err error) {
 	const op = "GC"
 	defer a.client.observe(&ctx, &err, op, 0, nil).end(&err)

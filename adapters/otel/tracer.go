@@ -4,6 +4,13 @@
 //
 // Each call is a child span of the span in its context. The call's requests are child spans of the call. Backoffs,
 // encountered locks and unsuccessful waits for PD are span events. Keys and values are not recorded.
+//
+// Spans name the keyspace in db.namespace. A request's span also has the store's server.address and server.port, and
+// the work that the store reported, such as tikv.keys_read and tikv.replicate_us.
+//
+// A sampler can use these attributes: db.namespace in a keyspace, db.system.name and db.operation.name of a call's
+// span, and server.address and server.port of a request's span. A failed span later gets error.type, which is _OTHER if
+// the error came from your own function.
 package otel
 
 import (

@@ -1,4 +1,4 @@
-# Cases for "promtool test rules". The script beside this file extracts rules.yml from the manual.
+# Cases for "promtool test rules". The script beside this file copies docs/alerts.yml to rules.yml.
 # Each case lists all alerts that fire in it. Samples are 15 seconds apart, and a failed scrape makes a series stale.
 # The script also runs each case with every fourth sample only, so its result must hold for scrapes once a minute.
 rule_files: [rules.yml]
