@@ -47,6 +47,7 @@ func (o resourceTag) applyRaw(s *rawSettings)       { s.options.Attributes.Resou
 func (o resourceTag) applyRange(s *rangeSettings)   { s.attributes.ResourceGroupTag = string(o) }
 
 // RequestSource sets the request source, a label in TiKV's resource accounting. The default is no label.
+// The label must be valid UTF-8.
 func RequestSource(label string) ReadOption {
 	if !utf8.ValidString(label) {
 		return invalidOption("RequestSource", notUTF8)
@@ -60,7 +61,7 @@ func (o requestSource) applyTxn(t *Txn)               { o.applySnapshot(&t.snaps
 func (o requestSource) applySnapshot(s *readSettings) { s.attributes.RequestSource = string(o) }
 
 // ResourceGroup sets the resource group that is charged for requests; see [WithResourceGroup]. The name "" selects no
-// group. The default is the client's group.
+// group. The default is the client's group. The name must be valid UTF-8.
 func ResourceGroup(name string) RequestOption {
 	if !utf8.ValidString(name) {
 		return invalidOption("ResourceGroup", notUTF8)

@@ -24,6 +24,15 @@ import (
 //
 // Sorting can take twice the buffer, one message from each store, and 1 KiB for each sorted run. A run has an eighth
 // of the buffer, and at most 8 MiB.
+//
+// # The file
+//
+// The file needs room for the keys, values and previous values, and about 42 bytes more for each change.
+//
+// A write to the file that takes over two seconds interrupts the stores' scans. The watch repeats an interrupted scan,
+// with fewer regions at a time, and writes its changes again. If the scan of one region is interrupted three times, the
+// watch also warns, and does without the file for five minutes. Sorting does not pay if the disk is so slow that
+// scanning again for each buffer catches up sooner.
 func SortOnDisk(dir string) WatchOption { return sortOnDisk(dir) }
 
 type sortOnDisk string

@@ -130,7 +130,7 @@ func plus(value []byte, delta int) []byte {
 	return strconv.AppendInt(nil, int64(n+delta), 10)
 }
 
-// sqlUpdate is a statement of docs/query.md that adds delta to a counter. If delta is 0, its entry is Unchanged.
+// sqlUpdate is a statement of an SQL engine that adds delta to a counter. If delta is 0, its entry is Unchanged.
 type sqlUpdate struct {
 	key   string
 	delta int

@@ -58,6 +58,8 @@ func Unread(bytes int) PlanOption { return planOption(func(s *planSettings) { s.
 // Pages divides the result of each region into parts. The first has about first rows, and each further part twice as
 // many, up to most. Stores may exceed the limit by one batch of rows. The values must be positive, and most must not be
 // below first. By default a region returns its whole result at once. Only a [PlanDAG] has pages.
+//
+// TiKV aggregates 1,024 rows at a time, so a smaller page size has no effect on an aggregation.
 func Pages(first, most int) PlanOption {
 	return planOption(func(s *planSettings) { s.paged, s.firstRows, s.mostRows = true, first, most })
 }
@@ -84,6 +86,8 @@ func ByStore(n int) PlanOption {
 // stream is resumed after its last part, so the plan must not carry state from one row to the next while it returns
 // rows, as a stream aggregation does. The option needs a [PlanDAG], and excludes [Pages], [PageBytes], [ByStore] and
 // [CacheResults].
+//
+// An aggregation's rows arrive only when its stream has ended.
 func Streamed() PlanOption { return planOption(func(s *planSettings) { s.streamed = true }) }
 
 // OnTiFlash lets TiFlash's replicas run the plan, one request for each region. If a replica fails, the next one is

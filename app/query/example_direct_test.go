@@ -12,7 +12,7 @@ import (
 )
 
 // This example sends a request to each region of a range, and reads a stream of a store. The simulated stores have toy
-// methods. docs/query.md has examples with the messages of kvproto.
+// methods. adapters/sim/serve has examples with the messages of kvproto.
 func ExampleDirect() {
 	ctx := context.Background()
 	db, _, err := embed.Open(sim.Config{Splits: [][]byte{[]byte("m")}}) // a program calls tikvx.Open

@@ -28,6 +28,12 @@ const (
 // Check scans the records and each index once, and compares sums of their hashes. If it finds damage, it looks up each
 // entry and each record to name the key, which is much slower. For a large table, protect the snapshot with
 // [app.Snapshot.Hold].
+//
+// Naming the key can take ten times as long as the scans. As in any scan, one response can hold 1,024 large records if
+// these follow small ones.
+//
+// Check reads the records with one Scan, and each index with another. A Reader of your own that limits the duration of
+// a call, or buffers a scan's results, must allow for that.
 func (t *Table[R]) Check(ctx context.Context, r app.Reader) error {
 	if err := t.checkCall(ctx, "reader", r == nil); err != nil {
 		return err

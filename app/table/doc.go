@@ -24,4 +24,21 @@
 // it makes its transaction commit within a minute. A build lists the index, and waits for that minute, after which no
 // transaction that has missed the listing can commit. It then corrects the entries in batches. If a writer and a batch
 // disagree about an entry, both write its key, so one of them runs again.
+//
+// # Large tables
+//
+// The table's catalog is a hot key: every write and every index lookup reads it.
+//
+// These are the hours for a billion records of 1 kB with one index, at round trips of 1 ms and of 20 ms:
+//
+//	job                                                      1 ms   20 ms
+//	Build                                                      51     670
+//	Build with a BatchSize of 1,024                            19     200
+//	Build with a BatchSize of 16,384                            5      22
+//	Check of an intact table                                    5      16
+//	a migration that changes no index key, on eight cores     1.2     3.8
+//
+// The figures are extrapolated from 10,000 to 130,000 records on a model of 30 stores without queues, not measured on
+// TiKV. The records have 10,000 regions, and their entries are scattered over 1,000. Each figure adds the process's CPU
+// time, divided by eight for the migration, to the wait in virtual time.
 package table

@@ -110,7 +110,7 @@ func TestTableDropsAnIndexDuringItsBuild(t *testing.T) {
 func TestTableCommandsAsPrinted(t *testing.T) {
 	p := newPeopleTable(t, 1)
 	texts := []string{tableCommand(&target{}).Example}
-	for _, page := range []string{"cli.md", "guide/tables.md"} {
+	for _, page := range []string{"cli.md", "tables.md"} {
 		text, err := os.ReadFile("../../docs/" + page)
 		require.NoError(t, err)
 		texts = append(texts, string(text))

@@ -17,7 +17,7 @@ import (
 	"github.com/tikvx/tikvx/app/query"
 )
 
-// versionsOf is the example of docs/query.md for a request to a region.
+// versionsOf is the example of package query for a request to a region.
 func versionsOf(ctx context.Context, db *tikvx.Client, key []byte) (*kvrpcpb.MvccGetByKeyResponse, error) {
 	d := query.NewDirect(db)
 	method := query.Method{Name: "/tikvpb.Tikv/MvccGetByKey", Header: 1, Fault: 1, ReadOnly: true}
@@ -106,7 +106,7 @@ func TestInstalledMethodsAreServed(t *testing.T) {
 	require.ErrorIs(t, err, tikvx.ErrUnsupported)
 }
 
-// runMPP is the example of docs/query.md for MPP. It runs one task on each store, and passes on the tasks' packets.
+// runMPP is the example of package query for MPP. It runs one task on each store, and passes on the tasks' packets.
 func runMPP(ctx context.Context, d *query.Direct, plan []byte, ts tikvx.Timestamp, ranges []tikvx.KeyRange,
 	consume func(*mpp.MPPDataPacket),
 ) error {
