@@ -34,6 +34,15 @@ import (
 // without the option [Assertions].
 //
 // Use TiKV 8.5.2 or later: in 8.5.0 and 8.5.1 a pipelined transaction can deadlock a store until it is restarted.
+//
+// # Competing transactions
+//
+// If a pipelined transaction fails on another transaction's lock, Update gives the lock's owner time to finish. From
+// the second retry on, Update waits one to four times as long as the failed attempt took, or less if the deadline is
+// near.
+//
+// After the commit, the client resolves the transaction's locks in the background, which can take minutes for millions
+// of keys. Another transaction waits only for the keys that it writes.
 func Pipelined() TxnOption { return pipelined{} }
 
 type pipelined struct{}

@@ -10,7 +10,11 @@
 //
 // The audit assumes that every writing client is recorded. If a read returns a value that is in no record, an
 // unrecorded client wrote the key, and the key is skipped. If a record ends early, a read is checked only if the
-// missing part cannot explain it.
+// missing part cannot explain it. An audit therefore reports no anomaly just because a client's record is truncated, or
+// because an unrecorded client has written a new value. An unrecorded client's deletion is reported, because it looks
+// like a lost commit.
+//
+// A key that is missing from a scan is detected only if the scanning client has used that key recently.
 //
 // Records are read in UTF-8 and UTF-16, with LF or CRLF, and with any white space between words. A line that cannot be
 // read is counted and named in the [Report], which is then not OK. The last line of a record may be cut off, or

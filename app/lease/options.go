@@ -26,6 +26,9 @@ type settings struct {
 // the TTL can end a lease, and the election after a store's failure takes 10 to 20 s. When PD's leader changes, PD's
 // time jumps by up to its save interval of 3 to 5 s. With a TTL below three times that, a successor can begin before
 // the holder's context ends. Writes are fenced with any TTL.
+//
+// If PD needs longer than the client's PDOptions.Timeout to respond, 3 s by default, renewals fail as in an outage. If
+// PD's clock stands still, no lease expires.
 func TTL(d time.Duration) Option { return ttlOption(d) }
 
 type ttlOption time.Duration

@@ -20,6 +20,11 @@ func TestEveryGuaranteeHasATest(t *testing.T) {
 	for _, s := range guaranteeSections {
 		all = append(all, s.guarantees...)
 	}
+	for _, c := range guaranteeComments {
+		for _, g := range c.guarantees {
+			all = append(all, guarantee{g.name, g.tests})
+		}
+	}
 	for _, g := range all {
 		for _, test := range g.tests {
 			dir, name := path.Split(test)

@@ -27,7 +27,6 @@ type guaranteeSection struct {
 
 var guaranteeSections = []guaranteeSection{
 	{"guarantees.md", "# Guarantees", guarantees},
-	{"reference/guarantees.md", "# Guarantees", referenceGuarantees},
 	{"reference/query.md", "## Guarantees for engines", engineGuarantees},
 	{"transactions.md", "### Cheaper recipes", recipes},
 }
@@ -48,22 +47,15 @@ var guarantees = []guarantee{
 		"TestOldSnapshotFailsRightAfterARoundWithoutNotice",
 	}},
 	{"Read committed", []string{"TestReadCommittedIgnoresLocksUnlessChecked"}},
+	{"Replica reads", []string{"TestEachReplicaPolicyReadsFromItsReplicas", "tests/simrun/run/TestSeedsOfReplicas"}},
 	{"Atomicity", []string{"TestSnapshotReadsAreConsistent"}},
 	{"No lost updates", []string{"TestNoLostUpdates"}},
 	{"Unique inserts", []string{"TestInsertIsUnique"}},
 	{"Reads do not conflict", []string{"TestWriteSkewIsPossible"}},
 	{"Automatic retries", []string{"TestNoLostUpdates", "TestUpdateRunsAgainAfterAReadThatIsTooOld"}},
-	{"Timeouts name their cause", []string{
-		"TestTimeoutMatchesTheConflictsThatCausedIt", "TestLockThatTimesOutMatchesItsConflicts",
-		"TestUnknownOutcomeMatchesNoEarlierAttempt",
-	}},
 	{"Errors abort", []string{"TestUpdateAbortsOnTheFunctionsError"}},
 	{"No retry after an unknown outcome", []string{"TestUpdateDoesNotRetryAnUnknownOutcome"}},
 	{"Cancellation", []string{"app/TestCancelledPrewriteIsAborted", "app/TestCancelledCommitIsUnknown"}},
-	{"Commits that block readers give way", []string{
-		"TestCommitDoesNotBlockReadersBehindAPipelinedTransaction", "TestCommitDoesNotBlockReadersThroughAThirdTransaction",
-		"TestWhichCommitsGiveWayToAnExtendedLock", "TestCommitWaitsForALongLockThatIsNotFlushed",
-	}},
 	{"No quorum", []string{"TestWriteAtALeaderWithoutQuorumIsUnavailable"}},
 	{"A commit checks its own outcome", []string{"TestCommitQueriesItsOutcomeAfterAnAmbiguousReply"}},
 	{"Locks are cleaned up", []string{"TestClientResolvesItsLocksAfterAnUnknownOutcome"}},
@@ -73,79 +65,31 @@ var guarantees = []guarantee{
 		"TestCommitModeDependsOnSizeAndOptions",
 		"TestPessimisticTransactionsUseFastCommits",
 	}},
-	{"A young safe point", []string{"TestCommitsHaveTwoPhasesWhileTheSafePointIsYoung"}},
-	{"Timestamp service", []string{"TestCommitsHaveTwoPhasesWhileThereIsATimestampService"}},
 	{"Serializable", []string{
 		"TestSerializablePreventsWriteSkew", "TestAnomaliesOfEachIsolationLevel", "TestFailedValidationNamesTheRead",
 	}},
 	{"Every result counts", []string{"TestSerializableValidatesWhatTheApplicationHasSeen"}},
-	{"Validation takes one round of reads", []string{
-		"TestValidationIsOneRoundOfParallelReads", "TestReadsThatNeedNoValidationCostNoRequest",
-	}},
-	{"Readers need no validation", []string{
-		"TestReadsThatNeedNoValidationCostNoRequest", "TestSerializableRejectsReadsOfSeveralTimestamps",
-	}},
-	{"Pessimistic reads need proof", []string{
-		"TestUpdateReturnsNoErrorOfAStateThatNeverExisted", "TestUpdateWithholdsAnErrorThatItCannotValidate",
-		"TestUpdateReturnsNoCommitErrorOfAStateThatNeverExisted", "TestRivalsDoNotStarveATrueCommitError",
-	}},
 	{"Validations make progress", []string{
 		"TestReadersDoNotStarveAValidation", "TestOldestOfConflictingValidationsCommits",
 		"TestFiftyThatCountAndInsertAllFinish", "TestValidationEndsADeadlockWithAPrewrite",
 		"TestWritersOfACommonKeyAllFinish", "TestWritersThatReadAndThenLockAllFinish",
 	}},
-	{"Retries lock first", []string{
-		"TestRetryFirstLocksTheKeysThatTheLastRunWaitedFor", "TestRetryLocksItsKeysInTheOrderOfTheLastRun",
-		"TestRetryLeavesOutKeysWhoseWaitAContextHasLimited", "TestRetryRepeatsAPrefixOfTheLockCalls",
-		"TestRetriesKeepTheOrderOfSharedAndExclusiveLocks",
-	}},
 	{"Writers can starve a slow reader", []string{"TestSlowReaderCommitsIfItLocksTheKeysThatChange"}},
-	{"No read is left out", []string{
-		"TestSerializableCoversOrRejectsEachMethod", "TestSerializableCoversOrRejectsEachOption",
-		"TestSerializableLimitsTheReadsOfAWriter",
-	}},
 	{"Mutual exclusion", []string{"TestLocksExcludeOthers"}},
 	{"No unseen overwrites", []string{
 		"TestOnlyKnownValuesAreOverwritten", "TestEachMethodThatReadsIsRecorded", "TestOpenScanFollowsALatePessimistic",
 		"TestMarkBeforeALatePessimisticIsProtected",
 	}},
 	{"Deadlock detection", []string{"TestDeadlockIsReportedAndRetried"}},
-	{"Lock wait timeouts", []string{"TestLocksExcludeOthers"}},
-	{"Maximum lock time", []string{"TestExpiredLocksAreReported"}},
-	{"Uniqueness checks", []string{"TestPessimisticInsertNeverOverwritesAKey"}},
-	{"Optimistic locks", []string{"TestOptimisticLockConflictsWithWrites"}},
-	{"Lost primary lock", []string{"TestLostPrimaryIsLockedAgain"}},
-	{"Lost secondary lock", []string{"TestLostSecondaryIsReported"}},
 	{"Shared locks block writers", []string{"TestExclusiveLockWaitsForAllSharedLocks"}},
-	{"Shared locks return the same versions", []string{
-		"TestSharedLockWaitsForAnExclusiveLock",
-		"TestSharedLockReturnsValues",
-	}},
-	{"No lock upgrades", []string{"TestCallsThatContradictASharedLockAreMisuse"}},
-	{"Lost shared lock", []string{"TestLostSharedLockAbortsTheCommit"}},
 	{"Deadlocks on TiKV 8.5", []string{
 		"TestDeadlockThroughSharedLockEnds", "TestLongWaitForSharedLockIsNoDeadlockWithoutLocks",
-	}},
-	{"Replica reads", []string{"TestEachReplicaPolicyReadsFromItsReplicas", "tests/simrun/run/TestSeedsOfReplicas"}},
-	{"Replica failover", []string{"TestReplicaReadFailsOverAfterASnapshotTimeout"}},
-	{"Attempt timeouts", []string{
-		"TestReadEndsAtTheLeaderWithoutItsAttemptTimeout",
-		"TestAttemptTimeoutSkipsASlowLeaderWithoutBlamingIt",
 	}},
 	{"Pipelined atomicity", []string{
 		"TestPipelinedReadsItsWritesAndCommitsAtomically",
 		"TestAbandonedPipelinedTransactionLeavesNothing",
 	}},
 	{"Bounded memory", []string{"TestPipelinedBufferIsBounded"}},
-	{"Early conflicts", []string{"TestPipelinedConflictFailsAllLaterCalls"}},
-	{"Competing loads back off", []string{"TestPipelinedLoadsOfTheSameKeysBothFinish"}},
-	{"Pipelined inserts", []string{"TestPipelinedInsertSeesFlushedWrites"}},
-	{"Pipelined range deletes", []string{"TestPipelinedDeleteRangeDeletesFlushedKeys"}},
-	{"Unsupported calls", []string{"TestUnsupportedPipelinedCallsAreMisuse"}},
-	{"Writers do not wait for the whole cleanup", []string{
-		"TestWriterWaitsOnlyForItsOwnKeysOfALargeTransaction",
-		"TestPipelinedWritesResolveLocksOfACommittedOne",
-	}},
 	{"Each change once", []string{"TestWatchYieldsEachChangeOnceInCommitOrder", "TestWatchSurvivesChangesOfTheCluster"}},
 	{"Resuming", []string{"TestWatchResumesInAnotherClient", "TestWatchBelowTheSafePointIsTooOld"}},
 	{"A current copy", []string{
@@ -162,25 +106,66 @@ var guarantees = []guarantee{
 		"TestCommitThatExceedsTheWatchBufferIsTooLarge",
 		"core/watch/TestBacklogCostsAboutOneScanForEachBuffer",
 	}},
-	{"Prompt wake-ups", []string{"TestWaitForChangeReturnsWithTheCommit"}},
-	{"Watches end promptly", []string{"TestWatchEndsWithItsLoopItsContextAndItsClient"}},
-	{"Ranges that cannot be watched", []string{"TestWatchRefusesBadInput", "TestWatchInAKeyspaceCoversAllItsKeys"}},
+	{"Each change is applied once", []string{
+		"app/feed/TestEachChangeOnceDespiteKillsRivalsAndGC", "app/feed/TestSearchOfTwoRivalsAndAKill",
+	}},
+	{"Other effects happen at least once", []string{
+		"app/feed/TestEachChangeOnceDespiteKillsRivalsAndGC", "app/feed/TestOutageOfAnotherSystemKeepsTheWatch",
+	}},
+	{"Only large transactions are divided", []string{
+		"app/feed/TestOnlyLargeTransactionsAreDivided", "app/feed/TestExistingPairsComeInPagesBeforeTheChanges",
+	}},
+	{"GC waits for a feed", []string{
+		"app/feed/TestBarrierIsNeverAheadAndLastsForMaxLag", "app/feed/TestBarrierFollowsABacklog",
+		"app/feed/TestLostChangesAreAnError",
+	}},
+	{"Foreign positions are rejected", []string{
+		"app/feed/TestRestoredPositionIsRefused", "app/feed/TestOtherDataIsLeftAlone",
+	}},
+	{"Indexes are exact", []string{
+		"app/table/TestCallsAgainstMap", "app/table/TestCallsDuringBuild", "app/table/TestDeploymentUnderFaults",
+		"app/table/TestSearchOldWriter",
+	}},
+	{"Unique keys", []string{
+		"app/table/TestUniqueKeys", "app/table/TestSearchDuplicates", "app/table/TestBuildNamesDuplicates",
+	}},
+	{"A failed call writes nothing", []string{
+		"app/table/TestBadWritesWriteNothing", "app/table/TestPanicInUpdateWritesNothing",
+	}},
+	{"Outdated code cannot write", []string{"app/table/TestSearchRefusedWriter", "app/table/TestRollBackAndForward"}},
+	{"Builds can be continued", []string{
+		"app/table/TestSearchKilledBuilder", "app/table/TestBuildContinuesAfterDeadlines",
+	}},
+	{"Records expire on time", []string{
+		"app/table/TestExpiryModel", "app/table/TestExpiredRecordsAreAbsentWithoutASweep",
+		"app/table/TestSearchRenewal",
+	}},
+	{"Fenced writes", []string{
+		"app/lease/TestFenceStopsAHolderThatHasNotNoticedItsSuccessor", "app/lease/TestFenceStopsALateOnePhaseCommit",
+		"app/lease/TestEveryKindOfTransactionIsFenced", "app/lease/TestFencedTransactionSendsTheRequestsOfAPlainOne",
+	}},
+	{"Tokens increase", []string{
+		"app/lease/TestLeadCampaignsAgainAfterALoss", "app/lease/TestLateRenewalDoesNotReviveAToken",
+	}},
+	{"The old holder is cancelled first", []string{
+		"app/lease/TestContextEndsBeforeASuccessorBeginsDespiteAJumpOfTheClock",
+	}},
+	{"A healthy holder keeps its lease", []string{
+		"app/lease/TestHealthyHolderKeepsItsLeaseDespiteSlowWrites", "app/lease/TestWaitersDoNotDisturbADistantHolder",
+	}},
+	{"Elections end", []string{
+		"app/lease/TestSlowCandidateDoesNotBlockTheElection", "app/lease/TestEachOfManyCandidatesLeadsOnce",
+	}},
 	{"Linearizable keys", []string{"TestAtomicSwapsLoseNoUpdate"}},
 	{"No write is sent twice", []string{
 		"TestRawWriteThatMayArriveLateIsNotSentAgain", "TestRawPutWithLostReplyDoesNotUndoADelete",
 	}},
 	{"Unknown writes can arrive late", []string{"TestUnknownRawWriteUndoesTheNextUnlessBothAreSwaps"}},
-	{"Unordered views", []string{"TestOnlyUnorderedRawWritesAreRetried"}},
 	{"No early expiry", []string{"TestRawKeyLivesForItsTTL"}},
 	{"Batches are not atomic", []string{"TestRawBatchIsNotAtomic"}},
-	{"Checksums", []string{"TestRawChecksumDoesNotDependOnRegions"}},
-	{"Multi-range scans", []string{"TestScanRangesEqualsAScanOfEachRange"}},
-	{"Coprocessor plug-ins", []string{"TestRawCoprocessorRunsOnceOnEachPair"}},
 	{"One kind of keys", []string{"app/TestFirstUseFixesKeyKind"}},
 	{"Keyspace isolation", []string{"TestKeyspacesAreIsolated"}},
 	{"Both kinds of keys", []string{"TestKeyspacesAreIsolated"}},
-	{"Missing keyspaces", []string{"TestOpenRejectsUnusableKeyspaces"}},
-	{"Disabled keyspaces", []string{"TestKeyspaceThatIsNotEnabledIsNotUsed"}},
 	{"GC keeps live data", []string{
 		"TestGCDropsOnlyVersionsBelowTheSafePoint",
 		"TestGCResolvesLocks",
@@ -232,50 +217,10 @@ var guarantees = []guarantee{
 		"TestFlashbackRestoresItsRangeUnderFaults",
 		"TestFlashbackKeepsEarlierCommitsAtomic",
 	}},
-	{"Stalled flashbacks are harmless", []string{
-		"TestStalledFlashbackChangesNothingAfterTakeover",
-		"TestFlashbackReopensRegionsPreparedTooLate",
-	}},
 	{"No false success", []string{"TestFlashbackVerifiesOpenRegions"}},
-	{"Cancelling a flashback", []string{
-		"TestCancelFlashbackReopensTheRangeInAnyPhase",
-		"TestFlashbackIsUnaffectedByCallsWithWrongJobOrRange",
-	}},
-	{"No flashback past GC", []string{"TestFlashbackBelowTheSafePointChangesNothing"}},
 	{"Shared quota", []string{"TestClientsShareAQuota", "TestBurstsStayWithinTheQuota"}},
 	{"Fair shares", []string{"TestEqualClientsGetEqualShares", "TestClosedClientsGiveTheirSharesBack"}},
 	{"Anomalies are reported", []string{"app/audit/TestAnomaliesAreClassified", "TestAuditNoticesKeyThatScanMisses"}},
-	{"Gaps are not anomalies", []string{
-		"app/audit/TestGapLeavesReadsUndecided",
-		"app/audit/TestForeignKeysAreSkipped",
-	}},
-	{"No result from damaged records", []string{"app/audit/TestDamagedLineIsNeverOK"}},
-}
-
-// referenceGuarantees lists the guarantees of docs/reference/guarantees.md.
-var referenceGuarantees = []guarantee{
-	{"Shared locks stay shared", []string{
-		"TestRetryLocksAHotKeyThatFollowsASharedLock", "TestRetryChangesItsUseOfASharedKey",
-		"TestRetriesFinishIfTheirLockModeDependsOnARead",
-	}},
-	{"Early locks are optional", []string{
-		"TestRetryDoesNotWaitForAKeyThatItNoLongerNeeds", "TestRetryReleasesItsEarlyLocksIfOneFails",
-		"TestRetryKeepsWaitingForAKeyThatChangesHands",
-	}},
-	{"Locking before the first read", []string{"TestFirstLockAdvancesTheReadTimestamp", "TestBlindWritesWait"}},
-	{"Locking with values after a read", []string{"TestLockedVersionIsRead"}},
-	{"Locking without values after a read", []string{
-		"TestNewerRecordIsConflict",
-		"TestCommitAfterAReadDoesNotWaitForALaterHolder",
-	}},
-	{"Shared locks compare versions", []string{
-		"TestSharedLockComparesVersions",
-		"TestSharedLockOfWrittenKeyIsExclusive",
-	}},
-	{"Statements retry", []string{"TestStatementRetriesAfterANewerVersion", "TestStatementsLoseNoUpdate"}},
-	{"Failed calls have no effect", []string{"TestFailedLockDoesNotHideAWriteConflict"}},
-	{"Commits follow reads", []string{"TestCausalCommitFollowsStatementReads"}},
-	{"Aborts are final", []string{"TestAbortedTransactionNeverCommits", "TestCommitWaitsBrieflyForFormerPrimary"}},
 }
 
 // engineGuarantees lists the guarantees that only SQL engines meet.

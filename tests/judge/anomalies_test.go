@@ -61,7 +61,7 @@ var columns = []struct {
 
 // documentedAnomalies returns the cells of the table in the manual, by the names of their row and column.
 func documentedAnomalies(t *testing.T) map[[2]string]string {
-	page, err := os.ReadFile("../../docs/reference/guarantees.md")
+	page, err := os.ReadFile("../../docs/guarantees.md")
 	require.NoError(t, err)
 	table := regexp.MustCompile(`(?m)^\| anomaly \|.*(\n\|.*)+`).Find(page)
 	require.NotEmpty(t, table)

@@ -8,5 +8,5 @@
 // WaitingPrograms in place of DrawnPrograms checks Bounds.Thorough, on programs with locks, leases, TTLs, sleeps,
 // deadlines and late writes. With "go run ./cmd/simtest" in place of "go test", the searches begin without times.
 //
-// The package also checks the table of anomalies in docs/reference/guarantees.md.
+// The package also checks the table of anomalies in docs/guarantees.md.
 package judge

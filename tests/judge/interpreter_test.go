@@ -1,7 +1,7 @@
 package judge
 
-// The interpreter follows docs/guarantees.md and docs/reference/guarantees.md, and imports nothing. Each call takes
-// no time, and is atomic, except that a raw scan reads one region at a time.
+// The interpreter follows docs/guarantees.md and the rules in the comment of app.Pessimistic, and imports nothing. Each
+// call takes no time, and is atomic, except that a raw scan reads one region at a time.
 
 // A store maps each key to its value and its version. A snapshot is a copy.
 type store [len(keys)]struct {
