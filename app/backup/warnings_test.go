@@ -27,7 +27,7 @@ func manualSection(t require.TestingT, page, heading string) string {
 func listedWarnings(t *testing.T) map[string]string {
 	alerts := map[string]string{}
 	row := regexp.MustCompile("(?m)^\\| (.+?) \\| (?:`(Backup\\w+)`)?")
-	for _, match := range row.FindAllStringSubmatch(manualSection(t, "reference/backup.md", "Warnings in the log"), -1) {
+	for _, match := range row.FindAllStringSubmatch(manualSection(t, "backup.md", "Warnings in the log"), -1) {
 		alerts[match[1]] = match[2]
 	}
 	return alerts
@@ -58,14 +58,15 @@ func TestManualListsEveryWarning(t *testing.T) {
 		for beginning := range listed {
 			isListed = isListed || strings.HasPrefix(message, beginning)
 		}
-		require.True(t, isListed, "docs/reference/backup.md lacks the warning: %s", message)
+		require.True(t, isListed, "docs/backup.md lacks the warning: %s", message)
 	}
 }
 
 // alertCondition returns the first comparison in the manual's rule for an alert, as a condition on the progress.
 func (w *world) alertCondition(alert string) func(Progress) bool {
-	rules := manualSection(w, "backup.md", "Alerts")
-	rule := regexp.MustCompile(`alert: ` + alert + `\b.*\s+expr: (.*)`).FindStringSubmatch(rules)[1]
+	rules, err := os.ReadFile("../../docs/alerts.yml")
+	w.NoErr(err)
+	rule := regexp.MustCompile(`alert: ` + alert + `\b.*\s+expr: (.*)`).FindStringSubmatch(string(rules))[1]
 	if strings.HasSuffix(rule, "unless tikvx_backup_copy_position_age_seconds") {
 		return func(p Progress) bool { return p.Position != 0 && p.CopyPosition == 0 }
 	}

@@ -88,8 +88,9 @@ const (
 //
 // If regions are larger than 4 MiB, as in a load above 4 GiB, up to 8 MiB for each of the Parallel batches wait in
 // encrypted files in TempDir. That keeps the batches in different regions. The files take only a share of the free
-// space, so TempDir needs 256 MiB, and 40 MiB for each batch. With much less, the load can be several times slower, and
-// Logger gets a warning.
+// space, so TempDir needs 256 MiB, and 40 MiB for each batch. With less, the load uses smaller buffers, and writes to
+// fewer regions at once, so it can be several times slower. Unless Parallel is 1, Logger gets one warning if the
+// buffers shrink to less than half, or if a file cannot be written.
 func Load(ctx context.Context, db *app.Client, r io.Reader, opts LoadOptions) (LoadReport, error) {
 	runSize := cmp.Or(opts.runSize, dumpfile.DefaultRunSize)
 	l := loader{

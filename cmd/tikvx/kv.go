@@ -72,7 +72,7 @@ func putCommand(t *target) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "put KEY VALUE", Aliases: []string{"set"}, Short: "Set a key", Args: valueArgs(2),
 		Long: "Set a key. If VALUE is -, the value is read from standard input; if it is @FILE, from that file. All\n" +
-			"bytes are stored, including a final newline, unless --value-format says otherwise.",
+			"bytes are stored, including a final newline, unless --value-format says otherwise.\n\n" + rawWriteHelp,
 		Example: "  tikvx put greeting hello\n" +
 			"  tikvx put photo @photo.jpg\n" +
 			"  date | tikvx put now - --value-format text   # without the newline at the end\n" +
@@ -119,7 +119,7 @@ func delCommand(t *target) *cobra.Command {
 	keys := t.keyFlags()
 	cmd := &cobra.Command{
 		Use: "del KEY", Aliases: []string{"delete"}, Short: "Delete a key", Args: exactArgs(1),
-		Long: "Delete a key. It is not an error if the key does not exist.",
+		Long: "Delete a key. It is not an error if the key does not exist.\n\n" + rawWriteHelp,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := atomic.check(cmd, keys.raw); err != nil {
 				return err
@@ -143,3 +143,8 @@ func delCommand(t *target) *cobra.Command {
 	t.addMixKinds(cmd)
 	return cmd
 }
+
+// rawWriteHelp ends the help of put and del.
+const rawWriteHelp = `Outside keyspaces, a raw write fails if it finds transactional keys in the regions that it writes
+or in the cluster's first regions, unless you add --mix-kinds. Use --atomic=false only for raw keys
+that are written only once.`
