@@ -27,7 +27,7 @@ type guaranteeSection struct {
 
 var guaranteeSections = []guaranteeSection{
 	{"guarantees.md", "# Guarantees", guarantees},
-	{"reference/query.md", "## Guarantees for engines", engineGuarantees},
+	{"../app/query/doc.go", "# Guarantees for engines", engineGuarantees},
 	{"transactions.md", "### Cheaper recipes", recipes},
 }
 
@@ -286,6 +286,11 @@ func (s guaranteeSection) text(t *testing.T) string {
 	t.Helper()
 	page, err := os.ReadFile("../../docs/" + s.page)
 	require.NoError(t, err)
+	if strings.HasSuffix(s.page, ".go") {
+		// A comment has no bold text, so the name of a guarantee is the first sentence of its item.
+		page = regexp.MustCompile(`(?m)^// ?`).ReplaceAll(page, nil)
+		page = regexp.MustCompile(`(?m)^  - ([^.\n]+\.)`).ReplaceAll(page, []byte("- **${1}**"))
+	}
 	_, text, found := strings.Cut(string(page), s.heading)
 	require.True(t, found, "%s has no heading %q", s.page, s.heading)
 	nextHeading := regexp.MustCompile(fmt.Sprintf(`(?m)^#{1,%d} `, strings.Count(s.heading, "#")))
