@@ -13,6 +13,12 @@ import (
 // As in TiKV, a full queue still accepts writes of high priority, ResolveLock, and raw writes that are not atomic. A
 // read evicts one of a lower priority. A request that has expired when its turn comes fails at no cost, but scans and
 // raw reads are served however late.
+//
+// A client merges the gets of a busy store, so interceptors and fault scripts see some of them as a BatchGet or
+// RawBatchGet. Searches do not merge gets.
+//
+// To model-check an overload, use [Bounds].Reorderings. With AllOrders, tasks take turns, and so cannot overload a
+// store.
 type Capacity = execute.Capacity
 
 // MaxPerSecond is the highest rate of a [Capacity]. Up to it, whole nanoseconds give a rate to within one percent.

@@ -116,7 +116,8 @@ type Config struct {
 	// If Trace is also a view.Recorder, it receives the events as after [World.Record].
 	Trace io.Writer
 	// Epoch is the physical part of the oracle at instant 0, in milliseconds since 1970; zero means 2026-01-01.
-	// In simtest and embed.Open, zero makes PD's clock agree with time.Now.
+	// In simtest and embed.Open, zero makes PD's clock agree with time.Now. That begins at 2000-01-01 in each run of
+	// simtest, and is today's time for embed.Open.
 	Epoch int64
 	// ClusterID is the ID that PD reports, [ClusterID] when zero. Stores reject requests with another ID.
 	// In embed.Open, zero selects a random ID.

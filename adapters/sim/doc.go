@@ -2,7 +2,7 @@
 // exactly.
 //
 // To test an application use package simtest; for a client in real time, package embed; for clients in other languages,
-// package serve. docs/simulation.md is the place to start. This page describes the direct use of a [World].
+// package serve. docs/testing.md is the place to start. This page describes the direct use of a [World].
 //
 // A [World] consists of stores with an MVCC engine (package mvcc), regions and their peers, PD with its timestamp
 // oracle, and the network between them. One goroutine drives it: [World.Step] takes the next event from a queue and
@@ -76,6 +76,21 @@
 // The behaviour of the stores follows TiKV's source code. Each rule names the file that it was taken from.
 // docs/internals/decisions.md lists the deliberate differences, and docs/internals/simulator.md has diagrams of a
 // cluster and of the life of a request.
+//
+// # What is not modelled
+//
+// The simulator implements TiKV's rules for transactions, locks, raw keys, keyspaces, GC, flashback and the change
+// feed, including the feed's limits. Like TiKV, it deletes the raw keys that are stored within the range of
+// Admin.DestroyRange or Admin.DeleteRange. It leaves out:
+//
+//   - the Raft log itself, and differences between replicas other than lag and missing data;
+//   - realistic performance: delays are random, apart from a fixed [Capacity];
+//   - TiDB's coprocessor plans (tipb), and MPP;
+//   - change feeds of raw keys, and scripts and interceptors for the messages of a change feed;
+//   - individual packets;
+//   - reconnecting after [World.Freeze] has stalled a connection: calls wait or fail until the stall ends;
+//   - elections between several PD servers;
+//   - clock skew other than jumps of PD's clock and simtest's World.Clock.
 //
 // # Reading a trace
 //

@@ -20,6 +20,9 @@ import (
 //
 // [World.Heal] removes no interceptor. remove releases no held request, and may be called more than once, also by f.
 // On a [Wall], call Intercept and remove inside [Wall.Do].
+//
+// Timestamp requests and health checks cannot be intercepted. The example "intercept" of embed.Open breaks a connection
+// before the reply to a commit arrives.
 func (w *World) Intercept(verb ports.Verb, f func(*Exchange)) (remove func()) {
 	if f == nil {
 		panic("sim: Intercept: the function is nil")

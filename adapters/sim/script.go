@@ -43,12 +43,17 @@ var ErrScript = script.ErrScript
 //   - destroy removes the peer that executes a write from its region, so that it responds with RegionNotFound.
 //
 // The actions pause and step-clock happen when the request is sent. pause calls [World.Pause] for the request's client,
-// and holds back that request too. step-clock calls [World.StepClock]. Their durations are at most 24h.
+// and holds back that request too: all requests of the client, including those to PD, are delivered after the pause,
+// while its goroutines keep running. step-clock calls [World.StepClock]: PD's clock jumps forward, or with by=-5s
+// stands still for 5 seconds. The durations of both actions are at most 24h.
 //
 // A condition may stand only once in a line. If a line is invalid, Script adds no rule, and the error lists the valid
 // words. The text may have a byte-order mark.
 //
-// A line that matches no request has no effect. [World.ScriptLines] reports which lines have matched.
+// A line that matches no request has no effect. [World.ScriptLines] reports which lines have matched. merge matches no
+// request while the cluster has one region, and transfer none while the region has one replica.
+//
+// Command types have names such as Get, BatchGet, Scan, Prewrite, Commit and RawPut.
 func (w *World) Script(text string) error { return w.network.Rules.Add(text) }
 
 // ScriptLine is the status of one line of a script.

@@ -25,6 +25,15 @@ type World interface {
 // lacks fails the run. A client that a World.Process opens is killed with it.
 //
 // Goroutines outside the run are not affected, so tests can run in parallel.
+//
+// Build the program with tikvx's replacement for client-go, and observe these rules:
+//
+//   - Start the program again in each run, because its clients are closed when the run ends.
+//   - Opening a client never fails because of faults.
+//   - List each keyspace other than DEFAULT in Config.Keyspaces.
+//   - The program uses two-phase commit even in Check's subtest "fast", unless it enables another commit mode itself.
+//   - Check invariants with World.Always. World.RequireSerializable cannot see reads through client-go's API, and
+//     therefore fails the run.
 func Simulate(w World) {
 	if !connect.Simulate(w) {
 		w.Errorf("testutils.Simulate was called outside a simulated run")

@@ -16,8 +16,8 @@ var bubbleCrashes = [...]string{" from outside bubble", " outside synctest bubbl
 const bubbleExplanation = `simtest: Go has ended a test because a channel, a timer or a WaitGroup was used outside the
 run ("synctest bubble") that it belongs to. Usually a global variable has kept it from an earlier run, as
 OpenTelemetry's global tracer, klog and a global http2.Transport do. The first stack trace after "fatal error" shows
-the code that has used it. Create that object anew in each run, or see "Preparing your service" in tikvx's
-docs/services.md.`
+the code that has used it. Create that object anew in each run, or see "Preparing your service" in
+go doc github.com/tikvx/tikvx/adapters/sim/simtest.World.Host`
 
 // executeAndExplain is like execute, with the given streams. If the command fails after one of the bubbleCrashes, it
 // adds an explanation to stderr.

@@ -1,4 +1,4 @@
-// Package receipt checks a small protocol with every pair of lost messages; see docs/reference/modelchecking.md.
+// Package receipt checks a small protocol with every pair of lost messages; see docs/modelchecking.md.
 package receipt
 
 import (

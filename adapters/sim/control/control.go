@@ -1,6 +1,6 @@
 // Package control serves the control port of a served cluster: a JSON API that injects faults and reports the cluster's
 // state and events, and one page that uses this API. A test in any language needs only HTTP to use it.
-// docs/reference/serve.md describes the API.
+// "tikvx serve --help" describes the API.
 //
 // The port has no authentication. To keep web pages of other sites out, it refuses requests from another origin, and
 // requests whose Host is not localhost, a loopback address or a host of the cluster.

@@ -6,4 +6,7 @@
 // [Tasks] opens a client for the tasks of a [sim.World], in virtual time. Equal seeds give equal runs.
 //
 // With either kind of client, [sim.World.Intercept] lets a test observe, drop, delay or answer requests.
+//
+// Use [Open] for a test with a real network or real clocks. Its runs are not reproducible. To inject faults, call
+// [sim.Wall.Do], which gives you the [sim.World]. [Client] opens more clients.
 package embed

@@ -2,6 +2,19 @@
 // keys and a limited number of faults. It runs the real state machines of core, and the simulator's storage engine and
 // region checks, rather than a model of them.
 //
+// It checks the client's own locking and commit protocol. Unlike simtest.Exhaust, it also interleaves the requests
+// inside a call. It runs up to three transactions, and checks fixed invariants: isolation, atomicity, correct outcomes
+// and termination.
+//
+// A configuration ([Config]) gives a list of operations (a [Program]) for each client, the region boundaries, and how
+// often each fault may happen. The package's example searches one. Always check [Result].Exhausted, which is true only
+// if the search has visited every state. The search stops early at a violation, or after [Config].Limit states.
+// [Explorer.Shortest] returns a shortest path to the violation.
+//
+// "go run ./tests/explore -only NAME" searches an example configuration, such as those for locks in
+// configurations_rules.go, or for write skew in configurations_serializable.go. Package ledger records your searches'
+// state counts, to reveal changes in coverage.
+//
 // # The states
 //
 // A state consists of the clients, the stored data, the regions and the oracle. A client has a [Program], the state
@@ -111,6 +124,12 @@
 // counts with an explanation.
 //
 // # Limits
+//
+// Programs have no branches or assertions, so the search cannot check application logic. A violation is a bug in the
+// client or in the simulated store.
+//
+// All states must fit in memory. One lost message can multiply their number by twenty. Give two identical programs the
+// same Name: the search then treats them as interchangeable, which halves the state count.
 //
 // If a client waits for a lock more than 16 times in one path while no other step is possible, the search reports an
 // endless wait as a violation.

@@ -1,18 +1,52 @@
 // Package serve makes a simulated cluster available over the protocols of PD and TiKV, for clients in any language and
 // for the test suites of other clients. PD and each store listen on a port of their own, by default on 127.0.0.1. The
-// command tikvx serve does the same without a program, and docs/reference/serve.md lists the calls that are served.
-// Each port serves both gRPC and HTTP. A call that is not served fails at once with Unimplemented or 404. A
-// cross-origin request from a browser fails with 403.
+// command tikvx serve does the same without a program.
 //
 // Clients connect over the real network, and the simulated faults apply in addition. A request that the simulation
 // loses gets no response. A store crash or connection reset ends the stream. A hung store responds to nothing, not even
 // to health checks. If a response of PD is lost, a call or stream without a deadline fails after five seconds.
 //
-// PD and the stores recognize a browser by the header Origin or Sec-Fetch-Site, so other clients may use any host name.
-// Browsers can omit both headers, but only in GET and HEAD requests.
-//
 // Unlike the command, a cluster from [Start] reports no TiKV version by default, and its clock starts at
 // [sim.Config].Epoch. Its safe timestamp for stale reads is 0 at first; [sim.World.AdvanceSafeTS] raises it.
+//
+// # What is served
+//
+// Each port serves both gRPC and HTTP. Any call that is not listed here fails at once with Unimplemented or 404, and
+// tikvx serve logs its name once to standard error.
+//
+//   - PD, gRPC: members, timestamps, regions (also QueryRegion), stores, splitting and scattering, GC, keyspaces,
+//     resource groups, and grpc.health.v1.
+//   - PD, etcd: MemberList and the GC keys. Clients can raise the saved safe point.
+//   - PD, HTTP: members, stores, regions, version and min-resolved-ts under /pd/api/v1/, and /pd/api/v2/keyspaces.
+//   - Store, gRPC: raw and transactional commands, also in BatchCommands; the toy plans and methods of package sim,
+//     also as streams; health checks and GetHealthFeedback.
+//   - Store, change feed: cdcpb.ChangeData/EventFeedV2, for transactional keys.
+//   - Store, HTTP: /config and /status.
+//
+// A change feed cannot resume from a nonzero timestamp before the cluster's start or last reset. The attempt fails with
+// TiKV's compatibility error, which a tikvx watch reports as ErrTooOld. As with TiKV, a client that ignores the GC safe
+// point and reads below it can miss versions.
+//
+// # Tested clients
+//
+// "make clients" installs these clients, and runs the programs in tests/clients with and without faults. It skips a
+// language whose tools are missing, unless REQUIRE_CLIENTS=1 is set.
+//
+//   - client-go v2.0.8-0.20260803075849-c3b50791b9fb: raw keys with TTL and compare-and-swap; optimistic, pessimistic
+//     and pipelined transactions, async commit, 1PC; follower and stale reads; splits; GC.
+//   - Python's tikv-client 0.0.4: raw keys; optimistic and pessimistic transactions.
+//   - org.tikv:tikv-client-java 3.3.5: raw keys with TTL and compare-and-swap; two-phase commit, snapshot reads, lock
+//     resolution; splits.
+//
+// # Requests from browsers
+//
+// PD and the stores respond with 403 if a browser's request comes from another origin, or if its Host is not allowed.
+// The allowed hosts are localhost, loopback addresses, and the hosts of [Config].Advertise and [Config].PD (the flags
+// --advertise and --listen).
+//
+// They recognize a browser by the header Origin or Sec-Fetch-Site, so other clients may use any host name. Browsers can
+// omit both headers, but only in GET and HEAD requests. A web page that uses DNS rebinding can therefore list stores,
+// regions and keyspaces, but cannot change anything.
 package serve
 
 import (

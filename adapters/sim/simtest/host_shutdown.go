@@ -13,7 +13,8 @@ import (
 // A goroutine that such a host leaves behind then fails the run as that of a task does; see [World.AllowLeaks]. That
 // check omits a host that calls os.Exit before it returns, and a run in which a fault has killed a host or a process.
 //
-// To keep a mock server open for the shutdown, close it with context.AfterFunc(w.Context(), mock.Close).
+// To keep a mock server open for the shutdown, close it with context.AfterFunc(w.Context(), mock.Close), not with
+// defer.
 func (w *World) RequireCleanShutdown() {
 	defer w.sched.publish()
 	w.sched.enter()
