@@ -45,7 +45,7 @@ func savePerson(ctx context.Context, db *tikvx.Client, p savedPerson, indexed bo
 	})
 }
 
-// The steps of docs/upgrading.md remove the entries that fillIndex has left, while savePerson keeps running.
+// The steps of CHANGELOG.md remove the entries that fillIndex has left, while savePerson keeps running.
 func TestExamplesOfUpgradeFromSavePerson(t *testing.T) {
 	people, byCity := savedPeople, savedByCity
 	persons := table.New(tuple.Space(people), func(p savedPerson) []byte { return people.Key(p.ID) },

@@ -1,6 +1,6 @@
-// Package tuplecodec encodes and decodes single elements of FoundationDB's tuple encoding (FoundationDB:
-// design/tuple.md). A tuple is the concatenation of its elements. Package app/tuple adds types to the elements, and the
-// command line parses the notation of [AppendText].
+// Package tuplecodec encodes and decodes single elements of FoundationDB's tuple encoding
+// (https://github.com/apple/foundationdb/blob/main/design/tuple.md). A tuple is the concatenation of its elements.
+// Package app/tuple adds types to the elements, and the command line parses the notation of [AppendText].
 package tuplecodec
 
 import (

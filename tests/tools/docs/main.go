@@ -2,7 +2,8 @@
 //
 //   - The Go code in the pages is compiled and run.
 //   - The tikvx commands in the pages run against "tikvx serve". Blocks that are marked as not run are listed.
-//   - Links refer to existing files.
+//   - The links of all Markdown files lead to existing files and headings. So do the names of pages in the comments
+//     and messages of the code, in all modules.
 //   - The migration pages answer for each exported name of client-go, or name it as deprecated or internal there. The
 //     names that they give for tikvx exist.
 //   - The examples call every method of Admin and Raw.
@@ -23,13 +24,21 @@ func main() {
 
 // check runs all checks in the current directory, and prints a summary.
 func check() error {
+	names, err := trackedFiles(".")
+	if err != nil {
+		return err
+	}
+	links, err := checkLinks(os.DirFS("."), names)
+	if err != nil {
+		return err
+	}
 	packages, err := checkCodeBlocks(".")
 	if err != nil {
 		return err
 	}
 	for _, args := range [][]string{
 		append([]string{"test", "-run", "^(Example|TestPages|TestExamples)", "."}, packages...),
-		{"test", "./cmd/tikvx", "-run", "Of(Pages|Readme|Help)$|^TestReference", "-pages", "."},
+		{"test", "./cmd/tikvx", "-run", "Of(Pages|Readme|Help)$", "-pages", "."},
 	} {
 		if out, err := exec.Command("go", args...).CombinedOutput(); err != nil {
 			return fmt.Errorf("%w\n%s", err, out)
@@ -50,6 +59,6 @@ func check() error {
 		fmt.Println("docs: not run:", block)
 	}
 	fmt.Println("docs: client-go:", migration)
-	fmt.Printf("docs: ok pages=%d\n", pages)
+	fmt.Printf("docs: ok pages=%d links=%d\n", pages, links)
 	return nil
 }

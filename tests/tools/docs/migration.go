@@ -13,7 +13,7 @@ import (
 
 const (
 	// migrationPage is the guide, and namesPage has the tables of client-go's names.
-	migrationPage, namesPage = "docs/migration.md", "docs/reference/migration.md"
+	migrationPage, namesPage = "docs/migration.md", "docs/client-go-names.md"
 	// mappingHeader begins each table whose rows answer for names of client-go.
 	mappingHeader = "| client-go | tikvx |"
 	// maxRowNames and maxCellLength, in characters, keep a table row from becoming a paragraph.

@@ -19,13 +19,15 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// pages returns the paths of the project's Markdown documents.
-func pages(t *testing.T) []string {
-	t.Helper()
-	paths, err := manual.Pages(os.DirFS("."))
+// The README's list of pages links to every page.
+func TestReadmeListsEveryPage(t *testing.T) {
+	pages, err := manual.Pages(os.DirFS("."))
 	require.NoError(t, err)
-	require.Contains(t, paths, "README.md")
-	return paths
+	require.Equal(t, "README.md", pages[0])
+	_, list, _ := strings.Cut(readFile(t, "README.md"), "\n## Documentation\n")
+	for _, page := range pages[1:] {
+		require.Contains(t, list, "]("+page+")")
+	}
 }
 
 func readFile(t *testing.T, name string) string {
@@ -35,8 +37,8 @@ func readFile(t *testing.T, name string) string {
 	return string(text)
 }
 
-// The README states the required Go version and shows only commands that exist. CONTRIBUTING.md gives the duration of
-// each make target that it lists.
+// The README states the required Go version and shows only commands that exist. The tutorial sets up a module.
+// CONTRIBUTING.md gives the duration of each make target that it lists.
 func TestReadmeSetupMatchesRepository(t *testing.T) {
 	readme, makefile := readFile(t, "README.md"), readFile(t, "Makefile")
 	version := regexp.MustCompile(`(?m)^go (\S+)$`).FindStringSubmatch(readFile(t, "go.mod"))
@@ -44,8 +46,9 @@ func TestReadmeSetupMatchesRepository(t *testing.T) {
 	require.Contains(t, readme, "It needs Go "+version[1]+" or newer")
 	intro, _, _ := strings.Cut(readme, "\n## ")
 	require.Regexp(t, `\nmake demo .*\nmake test `, intro, "the first screen has the commands for a fresh clone")
-	require.Contains(t, readme, "\ngo install ./cmd/tikvx ")
-	require.Contains(t, readme, "\ngo mod edit -replace github.com/tikvx/tikvx=")
+	tutorial := readFile(t, "docs/tutorial.md")
+	require.Contains(t, tutorial, "\ngo install ./cmd/tikvx ")
+	require.Contains(t, tutorial, "\ngo mod edit -replace github.com/tikvx/tikvx=")
 	require.Contains(t, readme, "`go get github.com/tikvx/tikvx`")
 	targetRow := regexp.MustCompile("(?m)^\\| `make ([\\w-]+)[^`]*` \\| [^|]+ \\| ([^|]*)\\|$")
 	rows := targetRow.FindAllStringSubmatch(readFile(t, "CONTRIBUTING.md"), -1)
