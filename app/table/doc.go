@@ -13,7 +13,7 @@
 //
 // A new table needs no set-up, but its first writes conflict with each other. That hides write skew in a simulated
 // test, so call [Table.Build] there first. To add an index, deploy code that declares it with [Index.Later], and then
-// call Build. docs/guide/tables.md describes deployments and rollbacks, and docs/dump-format.md the stored format.
+// call Build. docs/tables.md describes deployments and rollbacks, and docs/formats.md the stored format.
 //
 // # Guarantee
 //

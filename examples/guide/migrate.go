@@ -24,7 +24,7 @@ type Upgrader[R any] func(ctx context.Context, tx *tikvx.Txn, record *R) (change
 //
 // One transaction cannot rewrite a large table, and a loop over one snapshot fails once GC passes it. Migrate rewrites
 // each page in its own transaction, in up to 64 regions at once, while the service runs. The duration for a billion
-// records is in docs/reference/tables.md#large-tables.
+// records is in app/table/doc.go.
 //
 // # Steps
 //

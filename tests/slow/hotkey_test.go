@@ -126,7 +126,7 @@ var hotBounds = []struct {
 	{"serializable/*/*/*", hotResult{40, 30 * sec, 0}},
 	{"guardKey/*/near/quick", hotResult{12, sec, 0}},
 	{"guardKey/*/*/*", hotResult{22, 20 * sec, 0}},
-	// These kinds do not suit a hot key. docs/guide/concurrency.md has their figures and the remedies.
+	// These kinds do not suit a hot key. docs/transactions.md#hot-keys-and-counters has the remedies.
 	{"optimistic/*/near/quick", hotResult{25, 2 * sec, 0}},
 	{"optimistic/*/far/quick", hotResult{50, 20 * sec, 0}},
 	{"optimistic/*/*/slow", hotResult{100, 45 * sec, 40}},

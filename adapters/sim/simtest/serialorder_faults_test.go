@@ -104,7 +104,7 @@ func uniqueIndex(i int, safe, _ bool) access {
 	}
 }
 
-// The recipes are those of docs/guide/concurrency.md.
+// The recipes are those of docs/transactions.md#preventing-write-skew.
 func TestRequireSerializableAcceptsTheCheaperRecipes(t *testing.T) {
 	for name, r := range map[string]recipe{
 		"write back": leave(func(ctx context.Context, tx *app.Txn, other []byte) error {

@@ -11,7 +11,7 @@
 // outcomes, and a fault is marked on the request that it struck. The page needs no server and loads nothing. It shows
 // all keys, values and names as text, and draws only the visible rows.
 //
-// Package simtest writes the picture of a failing test by itself. See docs/simulation.md.
+// Package simtest writes the picture of a failing test by itself. See docs/testing.md.
 //
 // Such a picture keeps the last 200,000 events, and its labels show the first 256 bytes of each key and value. If its
 // file cannot be written, the test's result does not change.

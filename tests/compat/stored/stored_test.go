@@ -1,7 +1,7 @@
 // Package stored reads files that released versions have written, and repeats the runs that they describe.
 //
 // A transcript can always be read. It repeats its run for as long as the client sends the same requests
-// (docs/simulation.md). Therefore the results that are checked here follow from decisions that do not depend on the
+// (docs/testing.md). Therefore the results that are checked here follow from decisions that do not depend on the
 // client's requests: the test's own choices, and the loss of every reply.
 package stored
 
