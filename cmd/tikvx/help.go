@@ -147,9 +147,10 @@ make "restore" require --at.
 
 Every hour, the job looks for objects in the bucket that are truncated, or archived in GLACIER or
 DEEP_ARCHIVE. If the job finds one, it takes a new base, at most hourly, and keeps uploading segments.
-The object can leave a gap, a period that the copy cannot restore. To close the gap, delete the object,
-so that the job uploads it again. Without --verify, "status" judges bases and segments by their size and
-storage class, so it misses some damage. Only --verify checks their contents.
+The object can leave a gap, a period that the copy cannot restore. To close the gap, delete the object if
+the folder still contains its file. The job then uploads it again within an hour. Without --verify,
+"status" judges bases and segments by their size and storage class, so it misses some damage. Only
+--verify checks their contents.
 
 Every note repeats the backup's settings, such as its range. If one note in the copy is damaged,
 "status" fails and names it, and exports read the settings from another note. If the copy has only one
@@ -160,7 +161,9 @@ Failures:
 
 Commands retry throttling, server errors, timeouts and broken connections for five minutes. After that,
 the job restarts the file's upload, and other commands fail. A request that lacks permission fails at
-once. Until its first request succeeds, a command gives up sooner.
+once. Until a command's first request succeeds, a failure may mean a wrong setting. The command
+therefore gives up after three attempts (AWS_MAX_ATTEMPTS), or after 20 seconds of throttling (status
+429 or 503). "status" always stops after three attempts, unless it has --verify.
 
 If the credentials have expired or are invalid, the command reloads them from their source, such as a
 profile or an IAM role. It waits up to five minutes for expired credentials to be renewed. Changed AWS_*
