@@ -1,6 +1,6 @@
 // Package serve makes a simulated cluster available over the protocols of PD and TiKV, for clients in any language and
 // for the test suites of other clients. PD and each store listen on a port of their own, by default on 127.0.0.1. The
-// command tikvx serve does the same without a program.
+// command tikvx serve does the same without a program. Package control adds the control port, which injects faults.
 //
 // Clients connect over the real network, and the simulated faults apply in addition. A request that the simulation
 // loses gets no response. A store crash or connection reset ends the stream. A hung store responds to nothing, not even

@@ -19,6 +19,8 @@
 // client. It runs in a testing/synctest bubble: the clock advances only while every goroutine is blocked, and then
 // jumps to the next event.
 //
+// docs/testing.md and docs/modelchecking.md are the places to start.
+//
 // # What makes runs repeat
 //
 // One task runs at a time, until it waits for the cluster, a timer or another task. The seed then decides which task
@@ -256,6 +258,4 @@
 //
 // Leases, deadlines, pessimistic and serializable transactions, any Txn.Commit (use Update), Client.Get in a task, and
 // more than one kill gain nothing from skipping the wait for those locks. Such a search may not finish.
-//
-// docs/testing.md and docs/modelchecking.md are the places to start.
 package simtest
