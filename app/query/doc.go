@@ -100,7 +100,7 @@
 //
 // If a row has changed since the statement's timestamp, locking it fails with [app.ErrConflict]. If the error's field
 // CallOnly is true, only the lock call has failed, and the transaction stays usable. Undo the statement's writes and
-// run it again, as runStatement in that file does for REPEATABLE READ.
+// run it again, as runStatement in app/example_engine_test.go does for REPEATABLE READ.
 //
 //   - Lock every key that a statement changes. Otherwise the write can overwrite a change that the statement has not
 //     seen, because the commit does not know the statement's timestamp.
