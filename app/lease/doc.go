@@ -13,8 +13,9 @@
 //     time gains more than a third of the TTL.
 //
 // A candidate or holder is healthy if an acquisition or renewal takes it less than a quarter of the TTL. A healthy
-// holder keeps its lease, however many candidates wait. If one candidate is healthy, some candidate leads within a few
-// TTLs. The client's logger gets a warning at each loss, and at least once a minute while a campaign fails.
+// holder keeps its lease, however many candidates wait, unless PD's clock jumps past the lease's expiry. If one
+// candidate is healthy, some candidate leads within a few TTLs. The client's logger gets a warning at each loss, and at
+// least once a minute while a campaign fails.
 //
 // Acquisitions, renewals and releases use the client's defaults, and also [app.HighPriority], [app.Unlimited] and
 // [app.AllowDiskFull], so that neither the client's own load nor an almost full disk ends a lease.

@@ -124,17 +124,21 @@ var guarantees = []guarantee{
 	}},
 	{"Indexes are exact", []string{
 		"app/table/TestCallsAgainstMap", "app/table/TestCallsDuringBuild", "app/table/TestDeploymentUnderFaults",
-		"app/table/TestSearchOldWriter",
+		"app/table/TestSearchOldWriter", "app/table/TestLatePrewrite",
 	}},
 	{"Unique keys", []string{
 		"app/table/TestUniqueKeys", "app/table/TestSearchDuplicates", "app/table/TestBuildNamesDuplicates",
 	}},
 	{"A failed call writes nothing", []string{
 		"app/table/TestBadWritesWriteNothing", "app/table/TestPanicInUpdateWritesNothing",
+		"app/table/TestWriteInterruptedByAReadIsUndoneAfterIt",
 	}},
-	{"Outdated code cannot write", []string{"app/table/TestSearchRefusedWriter", "app/table/TestRollBackAndForward"}},
+	{"Outdated code cannot write", []string{
+		"app/table/TestRollBackAndForward", "app/table/TestNewTableDuringDeployment", "app/table/TestLatePrewrite",
+	}},
 	{"Builds can be continued", []string{
 		"app/table/TestSearchKilledBuilder", "app/table/TestBuildContinuesAfterDeadlines",
+		"app/table/TestEndOfAPassIsStored",
 	}},
 	{"Records expire on time", []string{
 		"app/table/TestExpiryModel", "app/table/TestExpiredRecordsAreAbsentWithoutASweep",
@@ -146,6 +150,7 @@ var guarantees = []guarantee{
 	}},
 	{"Tokens increase", []string{
 		"app/lease/TestLeadCampaignsAgainAfterALoss", "app/lease/TestLateRenewalDoesNotReviveAToken",
+		"app/lease/TestEveryOrderAndLossOfTwoCandidates",
 	}},
 	{"The old holder is cancelled first", []string{
 		"app/lease/TestContextEndsBeforeASuccessorBeginsDespiteAJumpOfTheClock",
