@@ -74,8 +74,8 @@ func TestKillersAreGeneral(t *testing.T) {
 }
 
 // isGeneralTest reports whether folder has the test, and whether the test is general. A general test generates its
-// cases, runs every schedule of an operation (internal/drive), checks the contract of a port or of all state machines, or
-// covers all messages (core/key).
+// cases, runs every schedule of an operation (internal/drive), checks the contract of a port or of all state machines,
+// or covers all messages (core/key).
 func isGeneralTest(t *testing.T, folder, test string) (found, draws bool) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(folder, "*_test.go"))

@@ -3,8 +3,8 @@
 // Go's documentation tools show no comment, field or method of the type behind an alias. The generated file therefore
 // repeats the comment of each name, the declaration of each type, and the signature and first sentence of each method.
 // The names and the groups of methods are listed by hand in names.go; those for query engines are in engines.go. After
-// a change to a list, or to an exported declaration or comment of app, internal/drive or ports, run this in the module's
-// root:
+// a change to a list, or to an exported declaration or comment of app, internal/drive or ports, run this in the
+// module's root:
 //
 //	go run ./tests/tools/rootpage
 package main
