@@ -121,7 +121,7 @@ func runChecks(t *testing.T, b block) {
 }
 
 // The README's program counts its runs, and its test passes. Both are built once, in an overlay package of this module.
-// A separate module, as in tests/compat, would compile this whole module again.
+// A separate module would compile this whole module again.
 func TestProgramOfReadme(t *testing.T) {
 	t.Parallel()
 	program, test := documentedProgram(t)
@@ -230,7 +230,7 @@ func (r *pageRun) run(b block) string {
 	r.keyspaces = clusterNeeds(b.text) == "keyspaces"
 	for line := range strings.Lines(strings.ReplaceAll(b.text, "\\\n", " ")) {
 		switch line = strings.TrimSuffix(line, "\n"); {
-		case servePattern.MatchString(line):
+		case servePattern.MatchString(line) && !strings.HasSuffix(line, " --help"):
 			out, script = out+r.script(script, kind), ""
 			r.serve(line)
 		case *realClusters != "" && isService(line):
