@@ -93,9 +93,7 @@ func measureOverload(clients []*program, operation string, o options) (row, erro
 				operation, p.name, f.Goodput, capacity, f.Connections)
 		}
 	}
-	r := row{operation: operation}
-	r.summarize(measured[0], measured[1])
-	return r, nil
+	return row{operation: operation, ours: medians(measured[0]), peer: medians(measured[1])}, nil
 }
 
 // measureCapacity returns the throughput of the faster client in a closed loop.
@@ -112,12 +110,12 @@ func measureCapacity(clients []*program, operation string, o options) (capacity 
 
 func printOverload(rows []row) {
 	fmt.Println("\n| operation | capacity, calls/s | goodput in the first 9 s | goodput afterwards | " +
-		"client-go's | ratio | new connections/s | client-go's |")
-	fmt.Println("|---|--:|--:|--:|--:|--:|--:|--:|")
+		"client-go's | new connections/s | client-go's |")
+	fmt.Println("|---|--:|--:|--:|--:|--:|--:|")
 	missed := 0
 	for _, r := range rows {
-		fmt.Printf("| %s | %.0f | %.2f | %.2f | %.2f | %s | %.1f | %.1f |\n", r.operation, r.ours.Capacity,
-			r.ours.EarlyGoodput, r.ours.Goodput, r.peer.Goodput, r.gain(), r.ours.Connections, r.peer.Connections)
+		fmt.Printf("| %s | %.0f | %.2f | %.2f | %.2f | %.1f | %.1f |\n", r.operation, r.ours.Capacity,
+			r.ours.EarlyGoodput, r.ours.Goodput, r.peer.Goodput, r.ours.Connections, r.peer.Connections)
 		minGoodput := minGetGoodput
 		if r.operation == "txn-put-fast" || r.operation == "update-existing" {
 			minGoodput = minWriteGoodput
