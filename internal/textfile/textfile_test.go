@@ -104,6 +104,16 @@ func TestOtherEncodingsAreRejectedWithLineAndCause(t *testing.T) {
 	require.EqualError(t, &Error{2, "why"}, "line 2: why")
 }
 
+func TestTextEndsAtDamageBetweenGenuineReplacementCharacters(t *testing.T) {
+	for order, half := range map[binary.AppendByteOrder]string{
+		binary.LittleEndian: "\x3d\xd8", binary.BigEndian: "\xd8\x3d",
+	} {
+		text, err := Decode([]byte(inUTF16(order, "\ufeff😀\ufffd\na") + half + inUTF16(order, "b\n\n\ufffd\n")))
+		require.Equal(t, &Error{2, causeNotUTF16}, err)
+		require.Equal(t, "😀\ufffd\na", string(text))
+	}
+}
+
 func TestEmptyFilesHaveNoLines(t *testing.T) {
 	for _, file := range []string{"", "\ufeff", "\xff\xfe", "\xfe\xff"} {
 		lines, err := scanAll(strings.NewReader(file), 0)
