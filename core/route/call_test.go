@@ -216,6 +216,36 @@ func TestCallMaxExecution(t *testing.T) {
 	}
 }
 
+// A busy store rejects the first attempt of a write that is not retried after a lost response.
+func TestEachAttemptOfAWriteThatIsNotRetriedIsLimited(t *testing.T) {
+	const s = time.Second
+	for _, c := range []struct {
+		verb                           ports.Verb
+		left, timeout, resentAt, again time.Duration
+		isSlow                         bool
+	}{
+		{ports.VerbRawPut, time.Hour, 0, 80 * s, 2 * time.Minute, true},
+		{ports.VerbRawPut, 160 * s, 0, 80 * s, 60 * s, true},
+		{ports.VerbRawPut, 120 * s, 0, 40 * s, 60 * s, false},
+		{ports.VerbRawPut, 60 * s, 0, 35 * s, 25 * s, true},
+		{ports.VerbTxnHeartBeat, 20 * s, 20 * s, 15 * s, 5 * s, true},
+		{ports.VerbRawCoprocessor, time.Hour, 0, 10 * time.Minute, 50 * time.Minute, false},
+	} {
+		p := &parent{spec: Spec{Key: []byte("k"), Verb: c.verb, Timeout: c.timeout, Once: true}}
+		b := newHarness(p)
+		b.env.Regions, p.spec.Deadline = smtest.Regions{smtest.Entry("2:1.1 [a,z) 21@1*")}, b.now.Add(c.left)
+		b.feed(ports.Event{Kind: ports.EventStart})
+		b.now = b.now.Add(c.resentAt - s)
+		b.feed(ports.Event{Kind: ports.EventReply, Tok: b.lastToken(), Reply: &ports.GetReply{
+			ReplyHeader: ports.ReplyHeader{Fault: &ports.RegionFault{Kind: ports.FaultServerIsBusy, Backoff: s}}}})
+		b.now = b.now.Add(s)
+		b.feed(ports.Event{Kind: ports.EventTimer, Tok: b.lastToken()})
+		require.True(t, p.call.Sending(), "%+v", c)
+		require.Equal(t, c.again, b.out.List[len(b.out.List)-1].At.Sub(b.now), "%+v", c)
+		require.Equal(t, c.isSlow, p.call.Slow(), "%+v", c)
+	}
+}
+
 // Requests that finish transactions or extend lock TTLs, and background requests, carry no resource group in their
 // header.
 func TestBackgroundRequestsNameNoResourceGroup(t *testing.T) {

@@ -22,7 +22,8 @@ import (
 const (
 	// minAttempt is the minimum timeout of an attempt, if the deadline permits. Ordinary requests need much less.
 	minAttempt = 2 * time.Second
-	// onlyAttemptTimeout is the timeout of an indivisible request that is not retried. The deadline is its real limit.
+	// onlyAttemptTimeout is the timeout of a request that is not retried. Its real limit is the deadline, or that of
+	// [Spec.limitWrite].
 	onlyAttemptTimeout = 24 * time.Hour
 	// maxWriteTimeout limits the only attempt of a write, whose lost response must not hold up a patient caller for long.
 	maxWriteTimeout = 2 * time.Minute
@@ -49,11 +50,8 @@ func (s *Spec) isIndivisible() bool {
 // firstTimeout returns the timeout of the first attempt.
 func (s *Spec) firstTimeout(env *sm.Env, now ports.Instant) time.Duration {
 	timeout := env.Knobs.AttemptTimeout(s.Verb)
-	switch {
-	case s.Once && s.isIndivisible():
+	if s.Once {
 		timeout = onlyAttemptTimeout
-	case s.Once: // the caller needs the last quarter to find out whether the write was applied
-		timeout = max(timeout, min(leavingRetry(s.Deadline.Sub(now)), maxWriteTimeout))
 	}
 	if s.Timeout > 0 {
 		timeout = min(timeout, s.Timeout)
@@ -62,6 +60,15 @@ func (s *Spec) firstTimeout(env *sm.Env, now ports.Instant) time.Duration {
 		timeout = min(timeout, leavingRetry(s.Deadline.Sub(now)))
 	}
 	return timeout
+}
+
+// limitWrite limits the timeout of a write that is not retried, before each attempt: it is still sent again after a
+// rejection. Beyond the command's timeout, the caller needs the last quarter to find out whether it was applied.
+func (s *Spec) limitWrite(env *sm.Env, now ports.Instant) {
+	if s.Once && !s.isIndivisible() {
+		patience := min(leavingRetry(s.Deadline.Sub(now)), maxWriteTimeout)
+		s.Timeout = min(s.Timeout, max(env.Knobs.AttemptTimeout(s.Verb), patience))
+	}
 }
 
 // leavingRetry returns the part of the remaining time that an attempt may take if another one is to follow.
