@@ -63,7 +63,8 @@ command may copy the file instead, and a failed copy can leave FILE incomplete. 
 its ACL only on Linux.
 
 If FILE exists in a directory that permits no new file, the output waits in an encrypted file in TMPDIR.
-The command copies it into FILE on success, and discards it after a failure.
+The command copies it into FILE on success, and discards it after a failure. If the copy damages FILE,
+the error names an unencrypted file in TMPDIR that has the output, and that only you can read.
 
 --json prints one object per line. It prints a key or value that is not UTF-8 in hexadecimal, as key_hex
 or value_hex. Timestamps are strings, because many JSON parsers round large numbers.

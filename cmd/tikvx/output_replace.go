@@ -96,7 +96,8 @@ func (f folderCalls) copyFile(path, partial string, isNew bool) error {
 }
 
 // overwriteFile gives the existing file at path a new content of the given size. It first appends the part that needs
-// more space, so that a full disk leaves the old content intact.
+// more space, so that a full disk leaves the old content intact. If the file is damaged, the error names a copy of the
+// new content.
 func overwriteFile(path string, content io.ReaderAt, size int64) error {
 	file, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {
@@ -119,8 +120,25 @@ func overwriteFile(path string, content io.ReaderAt, size int64) error {
 	if err == nil {
 		err = cmp.Or(file.Truncate(size), write(0, overlap), file.Close())
 	}
-	if err != nil {
-		return fmt.Errorf("%w; %s is incomplete", err, path)
+	if err == nil {
+		return nil
 	}
-	return nil
+	kept, keepErr := keepCopy(io.NewSectionReader(content, 0, size))
+	if keepErr != nil {
+		return fmt.Errorf("%w; %s is incomplete, and no copy of the output could be kept: %w", err, path, keepErr)
+	}
+	return fmt.Errorf("%w; %s is incomplete; the complete output is in %s", err, path, kept)
+}
+
+// keepCopy saves content in a temporary file that only its owner can read, and returns that file's name.
+func keepCopy(content io.Reader) (string, error) {
+	file, err := os.CreateTemp("", "tikvx-*.output")
+	if err != nil {
+		return "", err
+	}
+	_, err = io.Copy(file, content)
+	if err = cmp.Or(err, file.Sync(), file.Close()); err != nil {
+		return "", errors.Join(err, os.Remove(file.Name()))
+	}
+	return file.Name(), nil
 }
