@@ -134,6 +134,19 @@ func TestRawDumpOfStoresWithoutTTLs(t *testing.T) {
 	})
 }
 
+func TestFailedProbeForTTLsNamesTheOptionThatOmitsIt(t *testing.T) {
+	simulate(t, sim.Config{RawKeys: true}, 1, func(w *simtest.World, db *app.Client) {
+		store(w, db, true, numbered(3))
+		w.Intercept(ports.VerbRawCompareAndSwap, func(x *sim.Exchange) {
+			x.OnReply(func(r ports.Reply) { r.(*ports.RawCompareAndSwapReply).Text = "read-only" })
+		})
+		_, err := Write(w.Context(), db, io.Discard, WriteOptions{Raw: true})
+		require.ErrorIs(w, err, app.ErrRejected)
+		require.ErrorContains(w, err, "--ttls=false or NoTTLs")
+		require.Equal(w, numbered(3), mustRead(w, dumpOf(w, db, WriteOptions{Raw: true, NoTTLs: true})))
+	})
+}
+
 // The keys are in one region, so only the requests for one page are in flight.
 func TestTTLsAreNotBoundByRoundTrips(t *testing.T) {
 	keys := 40_000
