@@ -59,7 +59,7 @@ func (f *feed) lossError() error {
 	reason := fmt.Sprintf("its lag exceeds MaxLag (%v)", f.opts.MaxLag)
 	switch {
 	case f.access.Age(f.Through) < f.opts.MaxLag:
-		reason = "its GC barrier was deleted, or has expired under a shorter MaxLag"
+		reason = "its position was restored, or its GC barrier was deleted or has expired under a shorter MaxLag"
 	case f.Existing || f.opts.Existing && f.Through == f.Created:
 		reason = fmt.Sprintf("its existing pairs and downtime took longer than MaxLag (%v); raise MaxLag", f.opts.MaxLag)
 	}
