@@ -25,8 +25,9 @@ const (
 	// onlyAttemptTimeout is the timeout of a request that is not retried. Its real limit is the deadline, or that of
 	// [Spec.limitWrite].
 	onlyAttemptTimeout = 24 * time.Hour
-	// maxWriteTimeout limits the only attempt of a write, whose lost response must not hold up a patient caller for long.
-	maxWriteTimeout = 2 * time.Minute
+	// The only attempt of a write takes at most writeTimeouts times the usual timeout, which makes two minutes. A lost
+	// response must not hold up a patient caller for long.
+	writeTimeouts = 4
 	// maxPostponement limits the total time of a call whose deadline is postponed, because a stuck store that responds
 	// to probes cannot be told from a slow one.
 	maxPostponement = 10 * time.Minute
@@ -66,7 +67,7 @@ func (s *Spec) firstTimeout(env *sm.Env, now ports.Instant) time.Duration {
 // rejection. Beyond the command's timeout, the caller needs the last quarter to find out whether it was applied.
 func (s *Spec) limitWrite(env *sm.Env, now ports.Instant) {
 	if s.Once && !s.isIndivisible() {
-		patience := min(leavingRetry(s.Deadline.Sub(now)), maxWriteTimeout)
+		patience := min(leavingRetry(s.Deadline.Sub(now)), writeTimeouts*env.Knobs.RequestTimeout)
 		s.Timeout = min(s.Timeout, max(env.Knobs.AttemptTimeout(s.Verb), patience))
 	}
 }

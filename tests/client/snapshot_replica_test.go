@@ -292,21 +292,23 @@ func TestReplicaReadFailsOverAfterASnapshotTimeout(t *testing.T) {
 func TestWriteAtALeaderWithoutQuorumIsUnavailable(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
+		// timeout is chosen so that no attempt is pending when the leader steps down. Its outcome would be unknown.
+		timeout time.Duration
 		write   func(context.Context, *tikvx.Client) error
 		outcome tikvx.Outcome
 	}{
-		"one-phase commit": {outcome: tikvx.Aborted, write: func(ctx context.Context, db *tikvx.Client) error {
+		"one-phase commit": {15 * time.Millisecond, func(ctx context.Context, db *tikvx.Client) error {
 			return db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error { return tx.Put(b("k"), b("v")) })
-		}},
-		"atomic put": {outcome: tikvx.NotApplied, write: func(ctx context.Context, db *tikvx.Client) error {
+		}, tikvx.Aborted},
+		"atomic put": {5 * time.Millisecond, func(ctx context.Context, db *tikvx.Client) error {
 			return db.Raw(tikvx.Atomic()).Put(ctx, b("k"), b("v"))
-		}},
+		}, tikvx.NotApplied},
 	} {
 		t.Run(name, func(t *testing.T) {
 			run(t, sim.Config{SnapshotTimeouts: true}, func(w *simtest.World, _ *tikvx.Client) {
 				seen := &snapshotTimeouts{}
 				knobs := sm.DefaultKnobs()
-				knobs.RequestTimeout = 15 * time.Millisecond // an attempt ends before the leader steps down
+				knobs.RequestTimeout = c.timeout
 				db := w.Client("writer", app.FastCommits(), tikvx.WithHooks(seen), app.WithKnobs(knobs))
 				require.NoError(w, c.write(w.Context(), db))
 				w.Do(func(c *sim.World) {
