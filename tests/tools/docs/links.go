@@ -6,7 +6,6 @@ import (
 	"go/scanner"
 	"go/token"
 	"io/fs"
-	"os/exec"
 	"path"
 	"regexp"
 	"slices"
@@ -33,13 +32,21 @@ var (
 	shellFolder = regexp.MustCompile(`^\$\w+/`)
 )
 
-// trackedFiles returns the files of the checkout at root that Git tracks or would add.
-func trackedFiles(root string) ([]string, error) {
-	out, err := exec.Command("git", "-C", root, "ls-files", "-z", "--cached", "--others", "--exclude-standard").Output()
-	if err != nil {
-		return nil, fmt.Errorf("listing the files of the checkout with git: %w", err)
-	}
-	return strings.FieldsFunc(string(out), func(r rune) bool { return r == 0 }), nil
+// sourceFiles returns the files of the repository, without the folders of built files, or those of Git and of editors.
+func sourceFiles(repository fs.FS) (names []string, _ error) {
+	err := fs.WalkDir(repository, ".", func(name string, entry fs.DirEntry, err error) error {
+		hidden := strings.HasPrefix(name, ".") && !slices.Contains([]string{".", ".ci", ".github"}, name)
+		switch {
+		case err != nil:
+			return err
+		case entry.IsDir() && (name == "out" || name == "bin" || hidden && path.Dir(name) == "."):
+			return fs.SkipDir
+		case entry.Type().IsRegular():
+			names = append(names, name)
+		}
+		return nil
+	})
+	return names, err
 }
 
 // linkCheck looks for the targets of links.
@@ -62,7 +69,6 @@ func checkLinks(files fs.FS, names []string) (int, error) {
 		}
 		data, err := fs.ReadFile(files, name)
 		switch text := string(data); {
-		case errors.Is(err, fs.ErrNotExist): // the file's deletion is not staged yet
 		case err != nil:
 			c.problems = append(c.problems, err)
 		case path.Ext(name) == ".md":

@@ -6,19 +6,13 @@ import (
 	"testing/fstest"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/tikvx/tikvx/tests/tools/manual"
 )
 
 func TestRepositoryHasNoBrokenLinks(t *testing.T) {
 	const root = "../../.."
-	names, err := manual.Pages(os.DirFS(root))
+	names, err := sourceFiles(os.DirFS(root))
 	require.NoError(t, err)
-	if _, err := os.Stat(root + "/.git"); err == nil { // in a copy without Git, only the pages are checked
-		names, err = trackedFiles(root)
-		require.NoError(t, err)
-		require.Contains(t, names, "clientgo/doc.go", "other modules are checked too")
-	}
+	require.Subset(t, names, []string{"clientgo/doc.go", ".github/workflows/ci.yml"})
 	links, err := checkLinks(os.DirFS(root), names)
 	require.NoError(t, err)
 	require.Greater(t, links, 100)
@@ -55,7 +49,7 @@ func TestLinkNeedsItsFileAndHeading(t *testing.T) {
 	} {
 		files := fstest.MapFS{"docs/keys.md": {Data: []byte(keys)}, "app/doc.go": {Data: []byte("# Keys")}}
 		files[c.name] = &fstest.MapFile{Data: []byte(c.text)}
-		links, err := checkLinks(files, []string{c.name, "deleted.go"})
+		links, err := checkLinks(files, []string{c.name})
 		require.Equal(t, c.links, links, c.text)
 		if c.problem == "" {
 			require.NoError(t, err, c.text)

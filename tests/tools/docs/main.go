@@ -24,7 +24,7 @@ func main() {
 
 // check runs all checks in the current directory, and prints a summary.
 func check() error {
-	names, err := trackedFiles(".")
+	names, err := sourceFiles(os.DirFS("."))
 	if err != nil {
 		return err
 	}
