@@ -10,6 +10,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/core/limit"
+	"github.com/tikvx/tikvx/core/lock"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -143,14 +144,15 @@ func (c *slotChecker) reportQueued(a *sim.Attempt) {
 	}
 }
 
-// onClaim records a new claim.
-func (c *slotChecker) onClaim(env *sm.Env, e *sm.Effect, claim *limit.SlotClaim) {
+// onClaim records a new claim of the root machine m.
+func (c *slotChecker) onClaim(m sm.Machine, env *sm.Env, e *sm.Effect, claim *limit.SlotClaim) {
 	now, call := c.observer.world.Now(), callAddress{env, e.Tok.Addr}
 	at := len(c.waits)
 	for at > 0 && c.waits[at-1].Since > claim.Since {
 		at--
 	}
-	if claim.Rollback && !c.rollingBack[call] {
+	// The backlog also paces the cleanup of a commit whose outcome is unknown.
+	if _, cleansUp := m.(*lock.TxnResolver); claim.Rollback && !c.rollingBack[call] && !cleansUp {
 		c.report("a request waits in the backlog of store %d, but repeats no rollback", e.Ask.Store)
 	}
 	// The claims of a backlog wait only for each other, so the rules of order do not apply.
@@ -195,7 +197,7 @@ func (c *slotChecker) Inspect(m sm.Machine, env *sm.Env, ev *ports.Event, out *s
 			continue
 		}
 		if claim, ok := e.Ask.Value.(*limit.SlotClaim); ok {
-			c.onClaim(env, e, claim)
+			c.onClaim(m, env, e, claim)
 		}
 	}
 	if withdrawn {
