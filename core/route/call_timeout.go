@@ -26,7 +26,7 @@ const (
 	// [Spec.limitWrite].
 	onlyAttemptTimeout = 24 * time.Hour
 	// The only attempt of a write takes at most writeTimeouts times the usual timeout, which makes two minutes. A lost
-	// response must not hold up a patient caller for long.
+	// response must not hold up a caller with a distant deadline.
 	writeTimeouts = 4
 	// maxPostponement limits the total time of a call whose deadline is postponed, because a stuck store that responds
 	// to probes cannot be told from a slow one.
@@ -67,8 +67,8 @@ func (s *Spec) firstTimeout(env *sm.Env, now ports.Instant) time.Duration {
 // rejection. Beyond the command's timeout, the caller needs the last quarter to find out whether it was applied.
 func (s *Spec) limitWrite(env *sm.Env, now ports.Instant) {
 	if s.Once && !s.isIndivisible() {
-		patience := min(leavingRetry(s.Deadline.Sub(now)), writeTimeouts*env.Knobs.RequestTimeout)
-		s.Timeout = min(s.Timeout, max(env.Knobs.AttemptTimeout(s.Verb), patience))
+		longest := min(leavingRetry(s.Deadline.Sub(now)), writeTimeouts*env.Knobs.RequestTimeout)
+		s.Timeout = min(s.Timeout, max(env.Knobs.AttemptTimeout(s.Verb), longest))
 	}
 }
 
