@@ -4,6 +4,8 @@ import (
 	"context"
 	"crypto/sha256"
 	"slices"
+
+	"github.com/tikvx/tikvx/core/raw"
 )
 
 // checkStoredKeySize returns the store's error if key exceeds its storage.max-key-size. TiKV does not check the key of
@@ -14,7 +16,7 @@ import (
 // length, without the latch. The absent key ends in a hash of key.
 func (r *Raw) checkStoredKeySize(ctx context.Context, op string, key []byte) error {
 	c, options := r.client, r.settings.options
-	if len(key) <= maxRawKeyLen || !options.ForCAS || r.settings.likeClientGo {
+	if len(key) <= maxRawKeyLen || !options.Mode.TakesLatch() || r.settings.likeClientGo {
 		return nil
 	}
 	if int64(len(key)) <= c.acceptedRawKeyLen.Load() {
@@ -22,7 +24,7 @@ func (r *Raw) checkStoredKeySize(ctx context.Context, op string, key []byte) err
 	}
 	hash := sha256.Sum256(key)
 	absent := slices.Concat(key[:len(key)-len(hash)], hash[:])
-	options.ForCAS = false
+	options.Mode = raw.Unordered
 	o := poolsOf(c).rawKeyOps.Op()
 	defer o.Release()
 	o.Machine.InitDelete(absent, options, c.deadline(ctx))

@@ -101,7 +101,7 @@ func parseArguments(t *testing.T, d *datadriven.TestData) *arguments {
 		case "cf":
 			a.options.CF = value
 		case "atomic":
-			a.options.ForCAS = true
+			a.options.Mode = Atomic
 		case "high":
 			a.options.Attributes.Priority = ports.PriorityHigh
 		case "limit":

@@ -154,8 +154,7 @@ func drawKeys(t *rapid.T) [][]byte {
 
 const modelDeadline = ports.Instant(time.Hour)
 
-// A batch reports a correct outcome for each key under any network fault. With ForCAS it writes no key twice,
-// unless Resend is set.
+// A batch reports a correct outcome for each key under any network fault. An atomic one writes no key twice.
 func TestBatchMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := newRawCluster(t)
@@ -164,7 +163,7 @@ func TestBatchMatchesModel(t *testing.T) {
 		var b Batch
 		verbs := []ports.Verb{ports.VerbRawBatchGet, ports.VerbRawBatchPut, ports.VerbRawBatchDelete}
 		verb := rapid.SampledFrom(verbs).Draw(t, "verb")
-		opt := Options{ForCAS: rapid.Bool().Draw(t, "atomic"), Resend: rapid.Bool().Draw(t, "resend")}
+		opt := Options{Mode: rapid.SampledFrom([]WriteMode{Unordered, Atomic, Resend}).Draw(t, "mode")}
 		want := map[string]string{}
 		switch verb {
 		case ports.VerbRawBatchGet:
@@ -200,7 +199,7 @@ func TestBatchMatchesModel(t *testing.T) {
 			}
 		}
 		for k, n := range c.writes {
-			if opt.ForCAS && !opt.Resend && n > 1 {
+			if opt.Mode == Atomic && n > 1 {
 				t.Fatalf("%s was written %d times", k, n)
 			}
 			if _, asked := slices.BinarySearchFunc(keys, []byte(k), bytes.Compare); !asked {
