@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/internal/callerr"
 	"github.com/tikvx/tikvx/app/internal/dumpfile"
-	"github.com/tikvx/tikvx/app/internal/rangeread"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -55,10 +55,10 @@ type ChangesReport struct {
 func Changes(ctx context.Context, dir fs.FS, opts ChangesOptions, visit func(Change) error) (ChangesReport, error) {
 	const op = "changes"
 	if ctx == nil || dir == nil || visit == nil {
-		return ChangesReport{}, rangeread.Misuse(op, "argument", "the context, the folder and the function must not be nil")
+		return ChangesReport{}, callerr.Misuse(op, "argument", "the context, the folder and the function must not be nil")
 	}
 	if opts.Until != 0 && opts.Until < opts.Since {
-		return ChangesReport{}, rangeread.Misuse(op, "Until", "must not be before Since")
+		return ChangesReport{}, callerr.Misuse(op, "Until", "must not be before Since")
 	}
 	f, err := openSettled(dir)
 	if err == nil {

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tikvx/tikvx/app/internal/rangeread"
+	"github.com/tikvx/tikvx/app/internal/callerr"
 	"github.com/tikvx/tikvx/internal/tempfile"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -64,7 +64,7 @@ type Copy struct {
 func OpenCopies(ctx context.Context, store Store, opts ReadOptions) ([]*Copy, error) {
 	const op = "open copies"
 	if ctx == nil || store == nil {
-		return nil, rangeread.Misuse(op, "argument", "the context and the store must not be nil")
+		return nil, callerr.Misuse(op, "argument", "the context and the store must not be nil")
 	}
 	list, err := listObjects(ctx, store, "")
 	if err != nil {

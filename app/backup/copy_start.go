@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"io/fs"
 
+	"github.com/tikvx/tikvx/app/internal/callerr"
 	"github.com/tikvx/tikvx/app/internal/dumpfile"
-	"github.com/tikvx/tikvx/app/internal/rangeread"
 	"github.com/tikvx/tikvx/internal/errscope"
 )
 
@@ -52,11 +52,11 @@ func (r *runner) checkCopy(ctx context.Context, f *folder) error {
 	case o == nil:
 		return nil
 	case o.Store == nil:
-		return rangeread.Misuse("backup", "Copy.Store", "must not be nil")
+		return callerr.Misuse("backup", "Copy.Store", "must not be nil")
 	case o.Keep < 0:
-		return rangeread.Misuse("backup", "Copy.Keep", "must not be negative")
+		return callerr.Misuse("backup", "Copy.Keep", "must not be negative")
 	case o.Encrypt == nil && len(o.Recipients) > 0:
-		return rangeread.Misuse("backup", "Copy.Encrypt", "must be set if there are recipients")
+		return callerr.Misuse("backup", "Copy.Encrypt", "must be set if there are recipients")
 	}
 	switch {
 	case isRecorded && recorded == o.destination():
@@ -103,7 +103,7 @@ func (o *CopyOptions) checkEncryption(folders map[string]objectSet, job string) 
 
 // storeError wraps an error of a store.
 func storeError(ctx context.Context, err error) error {
-	if err := rangeread.ContextError(ctx, "backup"); err != nil {
+	if err := callerr.ContextError(ctx, "backup"); err != nil {
 		return fmt.Errorf("%w: %w", ErrStore, err)
 	}
 	return fmt.Errorf("%w: %w", ErrStore, err)

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/internal/callerr"
 	"github.com/tikvx/tikvx/app/internal/dumpfile"
-	"github.com/tikvx/tikvx/app/internal/rangeread"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -21,7 +21,7 @@ func (f *folder) dropHistories(op string, names []string) error {
 	for _, name := range names {
 		e, _ := parseName(name)
 		if !slices.Contains(all.inOrder(), e) {
-			return rangeread.Misuse(op, "WithoutHistory", "must be the file name of a segment or a base of the backup")
+			return callerr.Misuse(op, "WithoutHistory", "must be the file name of a segment or a base of the backup")
 		}
 		f.catalog = f.without(all.historyOf(e)...)
 	}

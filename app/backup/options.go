@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/internal/callerr"
 	"github.com/tikvx/tikvx/app/internal/rangeread"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -141,19 +142,19 @@ func (o Options) withDefaults() (Options, error) {
 	}
 	switch {
 	case o.Range.Empty():
-		return o, rangeread.Misuse(op, "range", "empty; its end must be after its start")
+		return o, callerr.Misuse(op, "range", "empty; its end must be after its start")
 	case o.Every < 0:
-		return o, rangeread.Misuse(op, "Every", "must not be negative")
+		return o, callerr.Misuse(op, "Every", "must not be negative")
 	case o.DumpEvery < 0:
-		return o, rangeread.Misuse(op, "DumpEvery", "must not be negative")
+		return o, callerr.Misuse(op, "DumpEvery", "must not be negative")
 	case o.Keep < 0:
-		return o, rangeread.Misuse(op, "Keep", "must not be negative")
+		return o, callerr.Misuse(op, "Keep", "must not be negative")
 	case o.Buffer != 0 && o.Buffer < 1<<20:
-		return o, rangeread.Misuse(op, "Buffer", "must be at least 1 MiB")
+		return o, callerr.Misuse(op, "Buffer", "must be at least 1 MiB")
 	case o.Parallel < 0 || o.Parallel > rangeread.MaxReaders:
-		return o, rangeread.Misuse(op, "Parallel", "must be between 1 and 64")
+		return o, callerr.Misuse(op, "Parallel", "must be between 1 and 64")
 	case o.MaxLag/2 < o.Every:
-		return o, rangeread.Misuse(op, "MaxLag", "must be at least twice the interval between segments")
+		return o, callerr.Misuse(op, "MaxLag", "must be at least twice the interval between segments")
 	}
 	return o, nil
 }

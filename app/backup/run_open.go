@@ -11,6 +11,7 @@ import (
 
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/dump"
+	"github.com/tikvx/tikvx/app/internal/clientaccess"
 	"github.com/tikvx/tikvx/app/internal/rangeread"
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/ports"
@@ -19,7 +20,7 @@ import (
 // open locks the folder, and creates or resumes the backup in it. It changes nothing before the folder and the source
 // have passed their checks.
 func (r *runner) open(ctx context.Context) (io.Closer, error) {
-	access := rangeread.AccessOf(r.db)
+	access := clientaccess.Of(r.db)
 	if err := access.CheckKeys(ctx, "backup", key.Txn); err != nil {
 		return nil, err
 	}

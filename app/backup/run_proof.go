@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/internal/callerr"
+	"github.com/tikvx/tikvx/app/internal/clientaccess"
 	"github.com/tikvx/tikvx/app/internal/rangeread"
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/ports"
@@ -24,7 +26,7 @@ func (r *runner) provesUnchanged(ctx context.Context, keys app.KeyRange, segment
 	limited, cancel := context.WithTimeout(ctx, proofTimeout)
 	defer cancel()
 	if r.mayHavePairs(limited, keys, segment.through) || r.mayHaveWriteRecords(limited, keys) {
-		return false, rangeread.ContextError(ctx, "backup")
+		return false, callerr.ContextError(ctx, "backup")
 	}
 	err := rangeread.CheckSafePoint(ctx, r.db, "backup", segment.after)
 	return err == nil, err
@@ -47,7 +49,7 @@ func (r *runner) mayHaveWriteRecords(ctx context.Context, keys app.KeyRange) boo
 	if len(end) > 0 {
 		end = key.AppendMemcomparable(nil, end)
 	}
-	records := rangeread.AccessOf(r.db).RawProbe(app.ColumnFamily("write"))
+	records := clientaccess.Of(r.db).RawProbe(app.ColumnFamily("write"))
 	for range records.Scan(ctx, app.Range(start, end), app.Limit(1), app.KeysOnly()) {
 		return true
 	}

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tikvx/tikvx/app/internal/rangeread"
+	"github.com/tikvx/tikvx/app/internal/clientaccess"
 	"github.com/tikvx/tikvx/app/internal/rawprefix"
 )
 
@@ -26,7 +26,7 @@ const (
 // begin with "r" stall one of these watches.
 func (r *runner) startSplitter(ctx context.Context, tasks *sync.WaitGroup) context.Context {
 	ctx, stalls := rawprefix.WithStalls(ctx)
-	rangeread.AccessOf(r.db).Driver().Go(tasks, func() {
+	clientaccess.Of(r.db).Driver().Go(tasks, func() {
 		var next time.Time
 		for {
 			select {

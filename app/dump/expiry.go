@@ -9,8 +9,9 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/internal/callerr"
+	"github.com/tikvx/tikvx/app/internal/clientaccess"
 	"github.com/tikvx/tikvx/app/internal/dumpfile"
-	"github.com/tikvx/tikvx/app/internal/rangeread"
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -45,7 +46,7 @@ func (c *clusterClock) storeSeconds() (earliest, latest int64) {
 func (c *clusterClock) awaitSecond(ctx context.Context, db *app.Client, second int64) {
 	wait := time.Unix(second, 0).Add(storeLag).Sub(c.cluster) - time.Since(c.local)
 	if wait > 0 {
-		_ = rangeread.AccessOf(db).Driver().Sleep(ctx, wait) // the next request fails for the same reason
+		_ = clientaccess.Of(db).Driver().Sleep(ctx, wait) // the next request fails for the same reason
 	}
 }
 
@@ -89,11 +90,11 @@ func readExpiry(
 	ctx context.Context, op string, db *app.Client, raw *app.Raw, clock *clusterClock, pairs []dumpfile.Pair,
 	inFlight int, retry func(context.Context, func() error) error,
 ) error {
-	ctx, fail := rangeread.WithFailure(ctx)
+	ctx, fail := callerr.WithFailure(ctx)
 	defer fail(nil)
 	var tasks sync.WaitGroup
 	for share := range slices.Chunk(pairs, len(pairs)/inFlight+1) {
-		rangeread.AccessOf(db).Driver().Go(&tasks, func() {
+		clientaccess.Of(db).Driver().Go(&tasks, func() {
 			for i := range share {
 				if !share[i].FitsDump() {
 					continue
@@ -116,5 +117,5 @@ func readExpiry(
 		})
 	}
 	tasks.Wait()
-	return rangeread.ContextError(ctx, op)
+	return callerr.ContextError(ctx, op)
 }

@@ -3,8 +3,8 @@ package dump
 import (
 	"context"
 
+	"github.com/tikvx/tikvx/app/internal/callerr"
 	"github.com/tikvx/tikvx/app/internal/dumpfile"
-	"github.com/tikvx/tikvx/app/internal/rangeread"
 )
 
 // begin starts a phase. The returned source reads src, reports the progress, makes the splits that become due, and
@@ -58,5 +58,5 @@ func (s *progressSource) Next() (dumpfile.Pair, error) {
 	}
 	s.unreported = 0
 	l.progress()
-	return p, rangeread.ContextError(s.ctx, "load")
+	return p, callerr.ContextError(s.ctx, "load")
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/tikvx/tikvx/app/internal/clientaccess"
 	"github.com/tikvx/tikvx/app/internal/dumpfile"
 	"github.com/tikvx/tikvx/app/internal/rangeread"
 )
@@ -31,7 +32,7 @@ func (d *dumper) writeRows(ctx context.Context) error {
 	}
 	if d.opts.TTLs {
 		regions.Amend = func(ctx context.Context, pairs []dumpfile.Pair) error {
-			raw := rangeread.AccessOf(d.db).ForeignRaw()
+			raw := clientaccess.Of(d.db).ForeignRaw()
 			return readExpiry(ctx, "dump", d.db, raw, &d.clock, pairs, ttlRequests, d.retry)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/internal/clientaccess"
 )
 
 // sleep waits until d has passed, ctx is done or the client is closed.
@@ -30,8 +31,8 @@ func sleep(ctx context.Context, db *app.Client, d time.Duration) {
 // inBackground calls fn in a new goroutine, with a context that ends after the timeout or when the client is closed.
 func inBackground(db *app.Client, timeout time.Duration, fn func(context.Context)) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
-	stop := accessOf(db).OnClose(cancel)
-	accessOf(db).Driver().Go(nil, func() {
+	stop := clientaccess.Of(db).OnClose(cancel)
+	clientaccess.Of(db).Driver().Go(nil, func() {
 		defer stop()
 		defer cancel()
 		defer searchOf(db).BeginOperation(ctx, "cleanup")()
@@ -40,6 +41,4 @@ func inBackground(db *app.Client, timeout time.Duration, fn func(context.Context
 }
 
 // awaitTurn blocks until a simulation lets the caller run. A goroutine calls it before it reads or changes a lease.
-func awaitTurn(db *app.Client) { accessOf(db).Driver().AwaitTurn() }
-
-func accessOf(db *app.Client) app.Access { return app.AccessOf(db.SnapshotAt(0)) }
+func awaitTurn(db *app.Client) { clientaccess.Of(db).Driver().AwaitTurn() }

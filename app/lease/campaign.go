@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/internal/callerr"
+	"github.com/tikvx/tikvx/app/internal/clientaccess"
 	retry "github.com/tikvx/tikvx/core/backoff"
 	"github.com/tikvx/tikvx/internal/errscope"
 	"github.com/tikvx/tikvx/internal/retrylog"
@@ -55,7 +57,7 @@ func newCampaign(ctx context.Context, db *app.Client, key []byte, opts []Option)
 	}
 	switch limit := db.Limits().Key; {
 	case len(key) == 0:
-		return nil, misuse(acquireOp, "key", "empty")
+		return nil, callerr.Misuse(acquireOp, "key", "empty")
 	case len(key) > limit:
 		return nil, &app.Error{
 			Code: app.ErrTooLarge, Op: acquireOp, Outcome: app.NotApplied, Argument: "key", Size: len(key), Limit: limit,
@@ -65,7 +67,8 @@ func newCampaign(ctx context.Context, db *app.Client, key []byte, opts []Option)
 	if err != nil {
 		return nil, err
 	}
-	return &campaign{settings: s, db: db, key: bytes.Clone(key), log: retrylog.Loop{Logger: accessOf(db).Logger()}}, nil
+	logger := clientaccess.Of(db).Logger()
+	return &campaign{settings: s, db: db, key: bytes.Clone(key), log: retrylog.Loop{Logger: logger}}, nil
 }
 
 // poll reads the record, and tries to acquire the lease if it is free.
@@ -148,7 +151,7 @@ func (c *campaign) observe(record *Holder) {
 // allowRetry records an error that is final for a single call, and reports whether the campaign continues.
 func (c *campaign) allowRetry(err error) bool {
 	var e *app.Error
-	return c.running && errors.As(err, &e) && c.wrongServer.Allow(accessOf(c.db).Driver().Now(), e.Cause)
+	return c.running && errors.As(err, &e) && c.wrongServer.Allow(clientaccess.Of(c.db).Driver().Now(), e.Cause)
 }
 
 // report logs the error of a poll. Waiting for a holder is no failure, unless the campaign yields: the record may then

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/internal/callerr"
 	"github.com/tikvx/tikvx/internal/errscope"
 )
 
@@ -36,18 +37,13 @@ func textOf(err error) string {
 	return strings.Replace(err.Error(), "; call ResolveOutcome before a retry", "", 1)
 }
 
-// misuse returns the error for an invalid argument.
-func misuse(op, argument, text string) error {
-	return &app.Error{Code: app.ErrMisuse, Op: op, Outcome: app.NotApplied, Argument: argument, Text: text}
-}
-
 // checkCall checks the arguments that every call with a client has.
 func checkCall(ctx context.Context, op string, db *app.Client) error {
 	switch {
 	case ctx == nil:
-		return misuse(op, "context", "must not be nil")
+		return callerr.Misuse(op, "context", "must not be nil")
 	case db == nil:
-		return misuse(op, "client", "must not be nil")
+		return callerr.Misuse(op, "client", "must not be nil")
 	}
 	return nil
 }

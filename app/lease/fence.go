@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/internal/callerr"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -24,9 +25,9 @@ func (l *Lease) Update(ctx context.Context, fn func(context.Context, *app.Txn) e
 	const op = "fenced update"
 	switch {
 	case ctx == nil:
-		return misuse(op, "context", "must not be nil")
+		return callerr.Misuse(op, "context", "must not be nil")
 	case fn == nil:
-		return misuse(op, "function", "must not be nil")
+		return callerr.Misuse(op, "function", "must not be nil")
 	}
 	awaitTurn(l.db)
 	searchOf(l.db).OnLeaseUse(l.token)
@@ -42,7 +43,7 @@ func (l *Lease) Update(ctx context.Context, fn func(context.Context, *app.Txn) e
 	err := l.db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
 		start := l.fencedStart(tx)
 		if start < l.acquired { // it could read, or with CausalConsistency commit, under an earlier holder
-			return misuse(op, "StartAt",
+			return callerr.Misuse(op, "StartAt",
 				"the timestamp is from before the lease was acquired; pass a newer one, or omit StartAt")
 		}
 		if err := l.checkLive(start); err != nil {
@@ -52,7 +53,7 @@ func (l *Lease) Update(ctx context.Context, fn func(context.Context, *app.Txn) e
 			return err
 		}
 		if _, err := tx.Written(l.key); err == nil {
-			return misuse(op, "transaction", "it writes the key of its own lease; keep data under other keys")
+			return callerr.Misuse(op, "transaction", "it writes the key of its own lease; keep data under other keys")
 		}
 		return nil
 	}, append(slices.Clip(opts), fence)...)

@@ -6,6 +6,7 @@ import (
 	"iter"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/internal/callerr"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -60,11 +61,12 @@ func ListRange(ctx context.Context, s *app.Snapshot, r app.KeyRange) iter.Seq2[H
 // checkSnapshot rejects a nil snapshot, and one at MaxTimestamp, at which every record would count as expired.
 func checkSnapshot(op string, s *app.Snapshot) error {
 	if s == nil {
-		return misuse(op, "snapshot", "must not be nil")
+		return callerr.Misuse(op, "snapshot", "must not be nil")
 	}
 	searchOf(app.AccessOf(s).Client()).OnTimestampUse("the Holder of a lease")
 	if s.TS() == ports.MaxTimestamp {
-		return misuse(op, "snapshot", "every lease has expired at MaxTimestamp; pass a snapshot from Client.Snapshot")
+		return callerr.Misuse(op, "snapshot",
+			"every lease has expired at MaxTimestamp; pass a snapshot from Client.Snapshot")
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/internal/callerr"
 )
 
 // Lead acquires the lease on key as [Acquire] does, calls fn, and releases the lease. fn's context ends with ctx or the
@@ -22,7 +23,7 @@ func Lead(
 	ctx context.Context, db *app.Client, key []byte, fn func(context.Context, *Lease) error, opts ...Option,
 ) error {
 	if fn == nil {
-		return misuse("lead", "function", "must not be nil")
+		return callerr.Misuse("lead", "function", "must not be nil")
 	}
 	key = bytes.Clone(key)
 	for heldBefore := false; ; heldBefore = true {

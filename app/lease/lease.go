@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/internal/callerr"
+	"github.com/tikvx/tikvx/app/internal/clientaccess"
 	"github.com/tikvx/tikvx/internal/retrylog"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -55,17 +57,17 @@ func hold(db *app.Client, record *Holder, ttl time.Duration, acquired ports.Time
 	l := &Lease{
 		db: db, key: record.Key, value: record.Value, ttl: ttl, token: record.Token, acquired: acquired,
 		timer: time.NewTimer(time.Until(began.Add(localLifetime(ttl)))), renewing: make(chan struct{}),
-		expires: record.Expires, calls: map[*call]struct{}{}, log: retrylog.Loop{Logger: accessOf(db).Logger()},
+		expires: record.Expires, calls: map[*call]struct{}{}, log: retrylog.Loop{Logger: clientaccess.Of(db).Logger()},
 	}
 	searchOf(db).OnLeaseUse(l.token)
 	l.ctx, l.cancel = context.WithCancelCause(context.Background())
 	l.awaitResumption = searchOf(db).OnLease(l.ctx, l.expiry, ttl-localLifetime(ttl))
-	stop := accessOf(db).OnClose(func() { l.end(lostByClose()) })
-	accessOf(db).Driver().Go(nil, func() {
+	stop := clientaccess.Of(db).OnClose(func() { l.end(lostByClose()) })
+	clientaccess.Of(db).Driver().Go(nil, func() {
 		defer stop()
 		l.awaitEnd()
 	})
-	accessOf(db).Driver().Go(nil, func() { l.keepRenewing(began) })
+	clientaccess.Of(db).Driver().Go(nil, func() { l.keepRenewing(began) })
 	return l
 }
 
@@ -89,10 +91,10 @@ func (l *Lease) Token() ports.Timestamp {
 // respects only ctx's deadline.
 func (l *Lease) Release(ctx context.Context) error {
 	if ctx == nil {
-		return misuse("release lease", "context", "must not be nil")
+		return callerr.Misuse("release lease", "context", "must not be nil")
 	}
 	awaitTurn(l.db)
-	accessOf(l.db).AwaitStep("release")
+	clientaccess.Of(l.db).AwaitStep("release")
 	defer searchOf(l.db).ContinueOperation()()
 	searchOf(l.db).OnLeaseUse(l.token)
 	l.end(ErrReleased)

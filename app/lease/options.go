@@ -3,6 +3,8 @@ package lease
 import (
 	"bytes"
 	"time"
+
+	"github.com/tikvx/tikvx/app/internal/callerr"
 )
 
 const (
@@ -53,9 +55,9 @@ func settingsOf(op string, opts []Option) (settings, error) {
 	}
 	switch {
 	case s.ttl < minTTL:
-		return s, misuse(op, "TTL", "must be at least 6 s")
+		return s, callerr.Misuse(op, "TTL", "must be at least 6 s")
 	case len(s.value) > maxValueSize:
-		return s, misuse(op, "Value", "must be at most 4 KiB")
+		return s, callerr.Misuse(op, "Value", "must be at most 4 KiB")
 	}
 	return s, nil
 }

@@ -2,6 +2,7 @@ package lease
 
 import (
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/internal/clientaccess"
 	"github.com/tikvx/tikvx/app/internal/search"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -11,7 +12,7 @@ func searchOf(db *app.Client) search.Hooks {
 	if db == nil {
 		return search.None()
 	}
-	return accessOf(db).Search()
+	return clientaccess.Of(db).Search()
 }
 
 // fencedStart tells a search that the lease fences tx, and returns the transaction's start timestamp.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/internal/clientaccess"
 	"github.com/tikvx/tikvx/core/key"
 )
 
@@ -32,7 +33,7 @@ func HasKeysAtStart(ctx context.Context, db *app.Client, raw bool, r app.KeyRang
 // regions to search from the start of the range, or 0 for all. If the stores reject requests for that kind of keys, the
 // result is false.
 func FindKeys(ctx context.Context, db *app.Client, raw bool, r app.KeyRange, regions int) (bool, error) {
-	admin, scan := db.Admin().Raw(), AccessOf(db).RawProbe().Scan
+	admin, scan := db.Admin().Raw(), clientaccess.Of(db).RawProbe().Scan
 	switch {
 	case r.Empty():
 		return false, nil
@@ -47,7 +48,7 @@ func FindKeys(ctx context.Context, db *app.Client, raw bool, r app.KeyRange, reg
 		// With API version 1, a raw scan of the column family "write" finds the commit records of transactional keys (TiKV:
 		// src/storage/mod.rs: rawkv_cf). Stores with another version reject one of the two kinds, and the scan is empty or
 		// fails.
-		scan = AccessOf(db).RawProbe(app.ColumnFamily("write")).Scan
+		scan = clientaccess.Of(db).RawProbe(app.ColumnFamily("write")).Scan
 		r = app.KeyRange{Start: encodedBound(r.Start), End: encodedBound(r.End)}
 	}
 	if regions > 0 {
@@ -102,8 +103,5 @@ func IsVersionKey(k []byte) bool {
 	return err == nil
 }
 
-// AccessOf returns the access to a client.
-func AccessOf(db *app.Client) app.Access { return app.AccessOf(db.SnapshotAt(0)) }
-
 // InKeyspace reports whether the client has a keyspace, in which the two kinds of keys are stored apart.
-func InKeyspace(db *app.Client) bool { return AccessOf(db).Codec(key.Raw).Keyspace != nil }
+func InKeyspace(db *app.Client) bool { return clientaccess.Of(db).Codec(key.Raw).Keyspace != nil }

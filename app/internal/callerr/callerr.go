@@ -1,4 +1,6 @@
-package rangeread
+// Package callerr builds the errors that the subpackages of app share with the client: for an invalid argument, and for
+// a context that is done.
+package callerr
 
 import (
 	"context"
