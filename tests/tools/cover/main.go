@@ -15,14 +15,15 @@ import (
 func main() {
 	total := flag.Float64("total", 0, "percent of all statements that must be covered")
 	core := flag.Float64("core", 0, "percent of the statements below core/ that must be covered")
+	quick := flag.Bool("quick", false, "say in the summary that only some of the tests have run")
 	flag.Parse()
-	if err := run(flag.Arg(0), *total, *core); err != nil {
+	if err := run(flag.Arg(0), *total, *core, *quick); err != nil {
 		fmt.Fprintln(os.Stderr, "cover:", err)
 		os.Exit(1)
 	}
 }
 
-func run(path string, minTotal, minCore float64) error {
+func run(path string, minTotal, minCore float64, quick bool) error {
 	f, err := os.Open(path)
 	if err != nil {
 		return err
@@ -33,7 +34,11 @@ func run(path string, minTotal, minCore float64) error {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	total, core := p.sum(anyPackage), p.sum(inCore)
-	fmt.Printf("cover: total %.1f%% core %.1f%%\n", total.percent(), core.percent())
+	scope := ""
+	if quick {
+		scope = " (quick: only the library's tests and tests/client)"
+	}
+	fmt.Printf("cover: total %.1f%% core %.1f%%%s\n", total.percent(), core.percent(), scope)
 	if total.percent() >= minTotal && core.percent() >= minCore {
 		return nil
 	}
