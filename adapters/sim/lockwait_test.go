@@ -176,7 +176,7 @@ func TestRemainingWaitersWakeAfterDelay(t *testing.T) {
 	s.requireNoWaits()
 	// The waiters now name the second holder, but the detector was not updated. The detector's edges to the first holder
 	// stay until they expire (waiter_manager.rs: handle_update_wait_for, handle_remove_lock_wait).
-	require.Equal(t, []ports.WaitFor{waitFor(30, 10, "k"), waitFor(40, 10, "k")}, s.w.server.Waits.Detected())
+	require.Equal(t, []ports.WaitFor{waitFor(30, 10, "k"), waitFor(40, 10, "k")}, s.w.server.Waits.Detector.Waits())
 }
 
 // A force-lock request resumes when it is woken, and its response has the conflicting version.

@@ -37,22 +37,19 @@ func TestCurves(t *testing.T) {
 		IsWitness:            {"isWitness", 1000, 10000, JitterEqual},
 	} {
 		require.Equal(t, want.name, kind.String())
-		base, limit, jitter := Curve(kind)
-		require.Equal(t, time.Duration(want.base)*time.Millisecond, base, want.name)
-		require.Equal(t, time.Duration(want.limit)*time.Millisecond, limit, want.name)
-		require.Equal(t, want.jitter, jitter, want.name)
+		base, limit := time.Duration(want.base)*time.Millisecond, time.Duration(want.limit)*time.Millisecond
+		require.Equal(t, curve{base, limit, want.jitter}, kind.curve(), want.name)
 		seen[want.name] = true
 	}
 	require.Len(t, seen, Kinds, "kinds without a curve")
-	base, limit, _ := Curve(Kind(Kinds))
-	require.Zero(t, base+limit)
+	require.Zero(t, Kind(Kinds).curve())
 	require.Equal(t, "invalid", Kind(Kinds).String())
 	require.Equal(t, "invalid", Kind(Kinds+1).String())
 }
 
 // expectedBackoff computes the n-th backoff of a kind from the curve's definition, without jitter.
 func expectedBackoff(kind Kind, n int) time.Duration {
-	base, limit, _ := Curve(kind)
+	base, limit := kind.curve().base, kind.curve().limit
 	for ; n > 0 && base < limit; n-- {
 		base *= 2
 	}
@@ -75,7 +72,7 @@ func TestKindsGrowIndependently(t *testing.T) {
 			got, want := b.Next(kind, &rnd, ceiling), expectedBackoff(kind, counts[kind])
 			counts[kind]++
 			low := want
-			if _, _, jitter := Curve(kind); jitter == JitterEqual {
+			if kind.curve().jitter == JitterEqual {
 				low = want / 2
 			}
 			if ceiling > 0 {
@@ -101,7 +98,7 @@ func TestJitterSpreads(t *testing.T) {
 			pause := b.Next(kind, &rnd, 0)
 			low, high = min(low, pause), max(high, pause)
 		}
-		base, _, jitter := Curve(kind)
+		base, jitter := kind.curve().base, kind.curve().jitter
 		if jitter == JitterNone {
 			require.Equal(t, base, low, kind.String())
 			require.Equal(t, base, high, kind.String())
