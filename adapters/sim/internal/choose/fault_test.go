@@ -18,7 +18,7 @@ func TestManualListsEveryFaultClass(t *testing.T) {
 	constants := regexp.MustCompile(`(?m)^\t(Fault\w+)`).FindAllSubmatch(source, -1)
 	require.Len(t, constants, NumFaults)
 	want := map[string][]string{}
-	guide, err := os.ReadFile("../../../docs/testing.md")
+	guide, err := os.ReadFile("../../../../docs/testing.md")
 	require.NoError(t, err)
 	for f := range numFaults {
 		if AppFaults.Has(f) {
@@ -32,7 +32,7 @@ func TestManualListsEveryFaultClass(t *testing.T) {
 		want[strikes] = append(want[strikes], fmt.Sprintf("- %s ([%s]): ", f, constants[f][1]))
 	}
 
-	aliases, err := os.ReadFile("../../../adapters/sim/choosers.go")
+	aliases, err := os.ReadFile("../../choosers.go")
 	require.NoError(t, err)
 	for strikes, items := range want {
 		_, section, _ := strings.Cut(string(aliases), "\n// # "+strikes+" faults")
