@@ -62,14 +62,14 @@ func TestSweepCost(t *testing.T) {
 func TestExpiryIsAddedOnline(t *testing.T) {
 	run(t, func(w world) {
 		timed, get := declare(byEnd.Later()), func(t recs) error { return errorOf(t.Get(w.ctx, w.snapshot(), ids.Key("1"))) }
-		w.do(put(bare, rec{ID: "1", Email: "x", N: 5}, rec{ID: "2", Email: "x"}, rec{ID: "3", Email: "x", N: -5}))
+		w.do(put(bare, rec{ID: "1", Email: "x", N: in1980}, rec{ID: "2", Email: "x"}, rec{ID: "3", Email: "x", N: in1980}))
 		require.ErrorIs(w, get(timed), app.ErrNotFound)
 		require.ErrorIs(w, timed.Sweep(w.ctx, w.db), table.ErrNotReady)
 		w.NoErr(errors.Join(w.build(timed), get(bare)))
 		w.refuses(table.ErrOutdated, del(bare, "2"))
 		both := declare(byEmail, byEnd)
 		w.NoErr(errors.Join(w.build(both), both.Sweep(w.ctx, w.db), w.check(both), bare.DropUndeclared(w.ctx, w.db)))
-		w.do(put(bare, rec{ID: "1", N: 5}))
+		w.do(put(bare, rec{ID: "1", N: in1980}))
 		began := time.Now()
 		w.NoErr(errors.Join(w.build(timed), timed.Sweep(w.ctx, w.db)))
 		require.Greater(w, time.Since(began), time.Minute, "the sweeper's position must not shorten the wait")
@@ -114,7 +114,7 @@ func TestSweepFindsALateEntry(t *testing.T) {
 		tx := w.begin(put(mortal, rec{ID: "1", N: w.in(time.Second)}))
 		w.stepClock(50 * time.Second)
 		w.NoErr(errors.Join(mortal.Sweep(w.ctx, w.db), errorOf(tx.Commit(w.ctx)), mortal.Sweep(w.ctx, w.db)))
-		w.do(put(mortal, rec{ID: "2", N: 5}))
+		w.do(put(mortal, rec{ID: "2", N: in1980}))
 		w.NoErr(mortal.Sweep(w.ctx, w.db))
 		require.Len(w, w.collect(full.Scan(w.ctx, w.snapshot(), table.Query{Range: ids.Range()})), 1, "wrong expiry")
 	})
