@@ -79,7 +79,8 @@ type Header struct {
 	ReplicaRead bool
 	// StaleRead lets any peer serve the read from its applied data, without contacting the leader. The peer returns
 	// DataIsNotReady if a transaction can still commit at or below the read timestamp. StaleRead takes precedence over
-	// ReplicaRead.
+	// ReplicaRead. On an atomic raw write, it affects only the snapshot that the store takes before the proposal: the
+	// write still needs the leader.
 	StaleRead bool
 	// AllowedOnAlmostFull allows the write on a store whose disk is almost full (kvrpcpb.DiskFullOpt).
 	AllowedOnAlmostFull bool
