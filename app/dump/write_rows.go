@@ -11,6 +11,7 @@ import (
 	"github.com/tikvx/tikvx/app/internal/clientaccess"
 	"github.com/tikvx/tikvx/app/internal/dumpfile"
 	"github.com/tikvx/tikvx/app/internal/rangeread"
+	"github.com/tikvx/tikvx/core/key"
 )
 
 // page is a sequence of pairs with their output, the end of a region, or the error of a read.
@@ -81,7 +82,7 @@ func (d *dumper) writePage(p *page) error {
 	for i := range p.pairs {
 		d.sum.Add(&p.pairs[i])
 		d.report.Bytes += int64(p.pairs[i].Size())
-		d.hasOwnKind = d.hasOwnKind || !d.opts.Raw || rangeread.InKeyspace(d.db) || !rangeread.IsVersionKey(p.pairs[i].Key)
+		d.hasOwnKind = d.hasOwnKind || !d.opts.Raw || rangeread.InKeyspace(d.db) || !key.IsVersion(p.pairs[i].Key)
 	}
 	d.report.Keys, d.report.Omitted = d.sum.Count, append(d.report.Omitted, p.omitted...)
 	return nil

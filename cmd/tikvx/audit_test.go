@@ -119,7 +119,7 @@ func TestAuditReportsIncompleteRecords(t *testing.T) {
 	require.Equal(t, "audit: ok calls=2 anomalies=0\n", out)
 	require.Contains(t, stderr, "ends before its client was closed")
 
-	file = recordCommands(t, "put k 1 --raw", "get k --raw", "put t 1")
+	file = recordCommands(t, "put k 1 --raw", "get k --raw", "put t 1 --mix-kinds")
 	_, out, stderr = call(t, "audit", file)
 	require.Equal(t, "audit: ok calls=1 anomalies=0\n", out)
 	require.Contains(t, stderr, " calls are not checked, because they used raw keys")

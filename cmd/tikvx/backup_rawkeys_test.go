@@ -16,7 +16,7 @@ func TestCommandsExplainRawKeysInAWatchedRegion(t *testing.T) {
 	const reason = "not safe to watch: it shares a region with raw keys, and a raw write to a watched region can crash"
 	f := newBackupFixture(t, sim.Config{})
 	f.expect("", "put", "--raw", "leader", "v")
-	status, _, stderr := call(t, "put", "config", "v", "--pd", f.pd)
+	status, _, stderr := call(t, "put", "config", "v", "--mix-kinds", "--pd", f.pd)
 	require.Zero(t, status, stderr)
 	f.expectBackup(statusUsage, "(?m)^tikvx: the range is "+reason, "run", "--prefix", "config", "--pd", f.pd)
 	_, _, stderr = call(t, "backup", "run", f.dir, "--prefix", "config", "--pd", f.pd)

@@ -39,9 +39,9 @@ a point in time, such as --at and --since, accept three forms:
   2026-05-04T12:00:00Z   a date and time in RFC 3339
   456789012345678901     a PD timestamp, as commands print it; a Unix time is rejected`
 
-const flagsTopic = `A command gives up when --timeout expires. For scan --all, count, dump and load, the limit applies
-to each batch of keys. Long jobs such as flashback have an overall time limit only if you give
---timeout.
+const flagsTopic = `A command gives up when --timeout expires. For count, dump, load and a scan of all keys of a range,
+the limit applies to each batch of keys. Long jobs such as flashback have an overall time limit only if
+you give --timeout.
 
 A flag that is repeated with different values is an error, with these exceptions:
 

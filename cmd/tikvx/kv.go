@@ -40,7 +40,7 @@ func getCommand(t *target) *cobra.Command {
 				return out.close(err)
 			}
 			return t.run(cmd, job{
-				raw:   keys.raw,
+				raw: keys.raw, keys: tikvx.SingleKey(key),
 				do:    func(ctx context.Context, db *tikvx.Client) error { return show(get(ctx, db, keys.raw, &at, key)) },
 				inTxn: func(ctx context.Context, tx *tikvx.Txn) error { return show(tx.Get(ctx, key)) },
 			})
@@ -100,7 +100,7 @@ func putCommand(t *target) *cobra.Command {
 				return db.Update(ctx, write)
 			}
 			return t.run(cmd, job{
-				raw: keys.raw, write: true, rawKeys: tikvx.SingleKey(key),
+				raw: keys.raw, write: true, keys: tikvx.SingleKey(key),
 				options: []tikvx.ClientOption{allowEmpty.option()}, do: put, inTxn: write,
 			})
 		},
@@ -135,7 +135,7 @@ func delCommand(t *target) *cobra.Command {
 				}
 				return db.Update(ctx, write)
 			}
-			return t.run(cmd, job{raw: keys.raw, write: true, rawKeys: tikvx.SingleKey(key), do: del, inTxn: write})
+			return t.run(cmd, job{raw: keys.raw, write: true, keys: tikvx.SingleKey(key), do: del, inTxn: write})
 		},
 	}
 	keys.add(cmd)
@@ -145,6 +145,6 @@ func delCommand(t *target) *cobra.Command {
 }
 
 // rawWriteHelp ends the help of put and del.
-const rawWriteHelp = `Outside keyspaces, a raw write fails if it finds transactional keys in the regions that it writes
-or in the cluster's first regions, unless you add --mix-kinds. Use --atomic=false only for raw keys
-that are written only once.`
+const rawWriteHelp = `Outside keyspaces, the command checks the region that it writes and the cluster's first regions.
+Unless you add --mix-kinds, a raw write fails if it finds transactional keys there, and a transactional
+write fails if it finds only raw keys. Use --atomic=false only for raw keys that are written only once.`

@@ -192,7 +192,7 @@ func TestRawWriteAmongTxnKeysNeedsAFlag(t *testing.T) {
 	pd := cluster(t, sim.Config{})
 	u := cli{t: t, pd: pd, extraArgs: []string{"--raw"}}
 	u.expect("", "put", "k", "v")
-	cli{t: t, pd: pd}.expect("", "put", "t", "v")
+	cli{t: t, pd: pd}.expect("", "put", "t", "v", "--mix-kinds")
 	for _, line := range []string{
 		"put k w --raw", "del k --raw", "raw cas k w --old v", "delete-range --raw --all --yes", "raw coprocessor sum x",
 	} {
@@ -205,6 +205,37 @@ func TestRawWriteAmongTxnKeysNeedsAFlag(t *testing.T) {
 	}
 	u.expect("", "del", "k", "--mix-kinds")
 	u.expect("", "scan")
+}
+
+// The commit record of a write that lacks --raw would make every later raw write fail.
+func TestTxnWriteAmongRawKeysNeedsAFlag(t *testing.T) {
+	t.Parallel()
+	u := cli{t: t, pd: cluster(t, sim.Config{API: sim.APIV1, RawKeys: true, Splits: [][]byte{[]byte("t")}})}
+	u.expect("", "put", "--raw", "session/7", "ada")
+	for line, input := range map[string]string{
+		"del session/7": "", "put session/7 bob": "", "put user/1 bob": "", "shell": "del session/7\ncommit",
+		"delete-range --prefix session/ --yes": "", "delete-range --all --all-versions --yes": "",
+		"destroy-range --all --unused-since 0s --yes": "", fmt.Sprintf("outcome %d-73", uint64(u.timestamp())): "",
+		"flashback --all --at 0s --yes --job " + filepath.Join(t.TempDir(), "job.json"): "",
+	} {
+		status, _, stderr := callWith(t, input, strings.Fields(line+" --pd "+u.pd)...)
+		require.Equal(t, statusUsage, status, "%s: %s", line, stderr)
+		require.Regexp(t, "nothing was changed: the cluster has only raw keys; add --raw.* --mix-kinds", stderr)
+		status, _, stderr = call(t, strings.Fields(line+" --mix-kinds --help")...)
+		require.Zero(t, status, stderr)
+	}
+	u.expect("", "put", "--raw", "session/8", "bob")
+	u.expect("ada", "get", "--raw", "session/7")
+	u.expectWithInput("put user/1 ada\ncommit", "", "shell", "--mix-kinds")
+	u.expect("", "put", "session/9", "a cluster with both kinds accepts transactions")
+}
+
+// A raw scan returns the long values of transactions, also before their commit.
+func TestLongValuesAreNoRawKeys(t *testing.T) {
+	t.Parallel()
+	u := cli{t: t, pd: cluster(t, sim.Config{API: sim.APIV1})}
+	u.expect("", "put", "--raw", "--key-format", "escaped", `k\x00\x00\x00\x00\x00\x00\x00\xf8start_ts`, "a long value")
+	u.expect("", "put", "other", "v")
 }
 
 func TestRawWriteChecksItsOwnRegions(t *testing.T) {

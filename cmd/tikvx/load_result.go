@@ -91,13 +91,13 @@ func describeLoad(r *dump.LoadReport) string {
 	return text
 }
 
-// describeReplacement describes a load with --replace for its confirmation. where names the cluster.
-func describeReplacement(keys *keyFlags, r *dump.LoadReport, where string) string {
+// describeReplacement describes a load with --replace for its confirmation. target names the cluster.
+func describeReplacement(keys *keyFlags, r *dump.LoadReport, target string) string {
 	kind := "keys "
 	if r.Raw {
 		kind = "raw keys "
 	}
-	return "replace the " + kind + keys.describeRange(r.Range) + where + ": " + describePlan(r)
+	return "replace the " + kind + keys.describeRange(r.Range) + " in " + target + ": " + describePlan(r)
 }
 
 // formerStateAdvice returns advice with two commands: one dumps the data as it was before a load with --replace, and

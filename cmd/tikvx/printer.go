@@ -41,6 +41,14 @@ func (p *printer) check() error {
 	return nil
 }
 
+// isOnTerminal reports whether the output goes to a terminal.
+func (p *printer) isOnTerminal(t *target) bool {
+	if t.shell != nil {
+		return t.shell.printsToTerminal
+	}
+	return (p.path == "" || p.path == "-") && isTerminal(t.out)
+}
+
 // open opens the output. It is called only once there is a result, so that a failed command creates no file.
 func (p *printer) open(t *target) error {
 	out := t.out

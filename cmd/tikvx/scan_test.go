@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -81,6 +83,7 @@ func reversed(keys []string) []string {
 	return r
 }
 
+// Only a terminal has a default limit.
 func TestScanEverything(t *testing.T) {
 	u := cli{t: t, pd: cluster(t, sim.Config{})}
 	db, err := tikvx.Open(t.Context(), []string{u.pd})
@@ -97,10 +100,17 @@ func TestScanEverything(t *testing.T) {
 	_, err = tx.Commit(t.Context())
 	require.NoError(t, err)
 	u.expect(all.String(), "scan", "--all", "--keys-only")
-	status, out, stderr := call(t, "scan", "--keys-only", "--pd", u.pd)
+	u.expect(all.String(), "scan", "--keys-only")
+	u.expectWithInput("scan --keys-only", all.String(), "shell")
+	file := filepath.Join(t.TempDir(), "keys")
+	status, shown := onTerminal(t, "scan", "--keys-only", "-o", file, "--pd", u.pd).end()
+	require.Zero(t, status, shown)
+	saved, err := os.ReadFile(file)
+	require.NoError(t, err)
+	require.Equal(t, all.String(), string(saved))
+	status, shown = onTerminal(t, "scan", "--keys-only", "--pd", u.pd).end()
 	require.Zero(t, status)
-	require.Equal(t, strings.TrimSuffix(all.String(), "100\n"), out)
-	require.Contains(t, stderr, "to resume, add --after 099;")
+	require.Regexp(t, `099\s+tikvx: there are more keys; to resume, add --after 099;`, shown)
 	u.expect("100\n", "scan", "--keys-only", "--after", "099")
 	u.expect("", "scan", "--after", "100")
 	u.expect("", "scan", "--prefix", "0", "--after", "100")

@@ -96,7 +96,7 @@ func TestServeRejectsWhatTiKVRejects(t *testing.T) {
 
 	pd, _, _ = serveInProcess(t, "--raw")
 	cli{t: t, pd: pd}.expect("", "put", "k", "v", "--raw", "--ttl", "1h")
-	status, _, stderr := call(t, "put", "k", "v", "--pd", pd)
+	status, _, stderr := call(t, "put", "k", "v", "--mix-kinds", "--pd", pd)
 	require.Equal(t, 5, status, stderr)
 }
 

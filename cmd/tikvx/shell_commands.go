@@ -106,6 +106,7 @@ func expectCommand(t *target) *cobra.Command {
 				return nil
 			}
 			return t.run(cmd, job{
+				keys:  tikvx.SingleKey(key),
 				inTxn: check, do: func(ctx context.Context, db *tikvx.Client) error { return db.Update(ctx, check) },
 			})
 		},
@@ -162,6 +163,7 @@ func (s *interpreter) printing(text string) job {
 		return err
 	}
 	return job{
+		admin: true,
 		do:    func(context.Context, *tikvx.Client) error { return write() },
 		inTxn: func(context.Context, *tikvx.Txn) error { return write() },
 	}

@@ -95,7 +95,7 @@ func (s *script) run(ctx context.Context, db *tikvx.Client, t *target) error {
 	ctx, cancel := (&statement{timeout: cmp.Or(s.end.timeout, t.timeout)}).limit(ctx)
 	defer cancel()
 	for _, step := range s.steps {
-		if err := step.job.checkCluster(ctx, db); err != nil {
+		if err := t.checkCluster(ctx, db, &step.job); err != nil {
 			return step.failed(err)
 		}
 	}

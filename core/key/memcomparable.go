@@ -118,3 +118,14 @@ func PrefixEnd(prefix []byte) []byte {
 	}
 	return nil
 }
+
+// IsVersion reports whether k is an encoded key followed by a timestamp. Outside keyspaces, TiKV stores long
+// transactional values under such keys, and a raw scan returns them.
+func IsVersion(k []byte) bool {
+	const timestampLen = 8
+	if len(k) < timestampLen {
+		return false
+	}
+	_, err := AppendDecoded(nil, k[:len(k)-timestampLen])
+	return err == nil
+}

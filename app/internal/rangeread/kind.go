@@ -16,7 +16,7 @@ const (
 	ProbeRegions = 16
 	probeTimeout = 2 * time.Second
 	// probeKeys is the number of keys that a search for raw keys reads outside keyspaces. One is not enough, because a raw
-	// scan there also returns the versions of transactional keys; see IsVersionKey.
+	// scan there also returns the versions of transactional keys; see [key.IsVersion].
 	probeKeys = 16
 )
 
@@ -65,7 +65,7 @@ func FindKeys(ctx context.Context, db *app.Client, raw bool, r app.KeyRange, reg
 		switch {
 		case errors.Is(err, app.ErrRejected), errors.Is(err, app.ErrUnsupported):
 			return false, nil
-		case err != nil || limit == 1 || !IsVersionKey(kv.Key):
+		case err != nil || limit == 1 || !key.IsVersion(kv.Key):
 			return err == nil, err
 		}
 	}
@@ -90,17 +90,6 @@ func endOfFirstRegions(ctx context.Context, admin *app.Admin, r app.KeyRange, n 
 		}
 	}
 	return r.End, nil
-}
-
-// IsVersionKey reports whether k is an encoded key followed by a timestamp. Outside keyspaces, TiKV stores long
-// transactional values under such keys, and a raw scan returns them.
-func IsVersionKey(k []byte) bool {
-	const timestampLen = 8
-	if len(k) < timestampLen {
-		return false
-	}
-	_, err := key.AppendDecoded(nil, k[:len(k)-timestampLen])
-	return err == nil
 }
 
 // InKeyspace reports whether the client has a keyspace, in which the two kinds of keys are stored apart.
