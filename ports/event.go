@@ -72,6 +72,8 @@ type Event struct {
 	// Connecting marks a probe that has timed out while its connection was still being set up. The connection attempt goes
 	// on for up to [ConnectLimit], so a later probe may succeed.
 	Connecting bool
+	// Withdrawn marks an [EventCancel] that has kept the request with the token Tok from being sent.
+	Withdrawn bool
 	// KeyspaceGroup is the keyspace group of PD's timestamp service that allocated TS, or 0 without that service.
 	KeyspaceGroup uint32
 	Tok           Tok

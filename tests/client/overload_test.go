@@ -70,7 +70,8 @@ func TestLargeOverloadKeepsGoodput(t *testing.T) {
 			t.Run(fmt.Sprint(work.name, size), func(t *testing.T) {
 				c, calls := capacityOf(size.perSecond, size.queue), float64(size.perSecond)/work.requests
 				s := newLoadedStore(t, sim.Config{RawKeys: work.name == "raw put", Reads: c, Writes: c})
-				l := s.load(s.clients("c", size.clients, work.mode...), work.call)
+				// Merged puts would absorb the load, so that no window is needed.
+				l := s.load(s.clients("c", size.clients, append(work.mode, app.WithoutMergedWrites())...), work.call)
 				from := size.recoveredAt(work.mode)
 				to, goal, drain := from+5, work.goal, 3.0
 				if work.mode != nil && size.clients > 1 {

@@ -64,7 +64,7 @@ func sampleOptions() map[string]any {
 		"WithSafePointCheck": app.WithSafePointCheck(), "WithStoreLimit": app.WithStoreLimit(1),
 		"WithTiDBOrigin": app.WithTiDBOrigin(), "WithTxnDefaults": app.WithTxnDefaults(app.FailOnLock()),
 		"WithZone": app.WithZone("a"), "WithoutOverloadControl": app.WithoutOverloadControl(),
-		"WithoutMergedReads": app.WithoutMergedReads(),
+		"WithoutMergedReads": app.WithoutMergedReads(), "WithoutMergedWrites": app.WithoutMergedWrites(),
 	}
 }
 

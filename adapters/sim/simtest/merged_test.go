@@ -58,6 +58,37 @@ func TestMergedGetsRepeatUnderFaultsOfTheApplication(t *testing.T) {
 	require.NotZero(t, sum)
 }
 
+func TestOnlyTranscriptsThatSaySoMergeWrites(t *testing.T) {
+	batches := 0
+	cfg := sim.Config{Stores: 1, RawKeys: true, Writes: sim.Capacity{PerSecond: 500}}
+	test := func(w *World, db *app.Client) {
+		batches = 0
+		w.Intercept(ports.VerbRawBatchPut, func(*sim.Exchange) { batches++ })
+		for i := range 20 {
+			w.Go(fmt.Sprint("writer", i), func(ctx context.Context) (err error) {
+				for range 4 {
+					err = errors.Join(err, db.Raw().Put(ctx, []byte{byte('a' + i)}, []byte("v")))
+				}
+				return err
+			})
+		}
+		w.Wait()
+	}
+	run := Try(t, cfg, 1, test)
+	require.Empty(t, run.Failures)
+	require.NotZero(t, batches)
+	require.Contains(t, run.Transcript.String(), "\nwrites share requests\n")
+	require.NotContains(t, run.Transcript.String(), "gets share requests")
+	require.Equal(t, run.Hash, Replay(t, cfg, run.Transcript, test).Hash)
+
+	run.Transcript.mergesWrites, run.Transcript.mergesGets = false, true
+	require.Empty(t, Replay(t, cfg, run.Transcript, test).Failures)
+	require.Zero(t, batches)
+
+	require.Empty(t, attempt(t, cfg, plan{exhaustive: sim.NewExhaustive(sim.Bounds{})}, test).Failures)
+	require.Zero(t, batches, "a search")
+}
+
 func TestSearchMergesNoGets(t *testing.T) {
 	batches := -1
 	cfg, test := crowdOfGets(&batches)

@@ -6,48 +6,39 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tikvx/tikvx/core/read"
 	"github.com/tikvx/tikvx/ports"
 )
 
-// distribute gives each get its part of the batch's reply, or repeats the get.
-func (b *batch) distribute(ev *ports.Event) {
+// answerSet has the answers of one batch. Its last user releases the batch's reply, and returns the set to its pool.
+type answerSet struct {
+	pool  *sync.Pool
+	lease ports.Lease
+	users atomic.Int32
+	// expense is that of the next answer.
+	expense ports.Expense
+	size    int
+	answers [maxMembers]answer
+}
+
+// answer is the memory and the lease of one member's reply.
+type answer struct {
+	set     *answerSet
+	get     ports.GetReply
+	rawGet  ports.RawGetReply
+	write   ports.RawWriteReply
+	expense ports.Expense
+}
+
+// newAnswerSet takes over the lease of the batch's reply. The caller must release the set.
+func (b *batch) newAnswerSet(lease ports.Lease) *answerSet {
 	pool := b.ticket.store.merger.answerSets
-	set := pool.Get().(*answerSet)
-	set.pool, set.lease, set.size = pool, ev.Lease, len(b.gets)
-	set.users.Store(1)
-	defer set.release()
-	merged, fault := read.NewMerged(b.keys, b.ts, ev.Reply), commonFault(ev.Reply)
-	expense := shareOf(ev.Lease, len(b.gets))
-	for i := range b.gets {
-		g, a := &b.gets[i], &set.answers[i]
-		if g.sink == nil {
-			continue
-		}
-		if !a.fill(g, &merged, fault) {
-			b.repeat(g)
-			continue
-		}
-		a.set, a.expense = set, expense
-		expense.Work = ports.Work{} // only the first get has it, so that sums stay right
-		set.users.Add(1)
-		g.sink.Post(ports.Event{Kind: ports.EventReply, Tok: g.tok, Now: ev.Now, Reply: a.reply(g.verb), Lease: a})
-	}
+	s := pool.Get().(*answerSet)
+	s.pool, s.lease, s.size, s.expense = pool, lease, len(b.members), shareOf(lease, b.size)
+	s.users.Store(1)
+	return s
 }
 
-// commonFault returns the region error that applies to all gets of a batch, or nil. Repeating them instead would
-// multiply the requests to a busy store.
-func commonFault(reply ports.Reply) *ports.RegionFault {
-	if reply == nil {
-		return nil
-	}
-	if f := reply.Region(); f != nil && f.Kind != ports.FaultKeyNotInRegion { // that error is about one key
-		return f
-	}
-	return nil
-}
-
-// shareOf returns the expense of each of n gets. A get counts the time in which the others were served as queued.
+// shareOf returns the expense of each of n members. A member counts the time in which the others were served as queued.
 func shareOf(lease ports.Lease, n int) (e ports.Expense) {
 	if m, ok := lease.(ports.Metered); ok {
 		e = m.Expense()
@@ -62,13 +53,12 @@ func shareOf(lease ports.Lease, n int) (e ports.Expense) {
 	return e
 }
 
-// answerSet has the answers of one batch. Its last user releases the batch's reply, and returns the set to its pool.
-type answerSet struct {
-	pool    *sync.Pool
-	lease   ports.Lease
-	users   atomic.Int32
-	size    int
-	answers [maxGets]answer
+// post gives a member a reply that lies in a.
+func (s *answerSet) post(m *member, a *answer, reply ports.Reply, now ports.Instant) {
+	a.set, a.expense = s, s.expense
+	s.expense.Work = ports.Work{} // only the first member has it, so that sums stay right
+	s.users.Add(1)
+	m.sink.Post(ports.Event{Kind: ports.EventReply, Tok: m.tok, Now: now, Reply: reply, Lease: a})
 }
 
 func (s *answerSet) release() {
@@ -80,50 +70,8 @@ func (s *answerSet) release() {
 	}
 	pool := s.pool
 	clear(s.answers[:s.size])
-	s.pool, s.lease, s.size = nil, nil, 0
+	s.pool, s.lease, s.size, s.expense = nil, nil, 0, ports.Expense{}
 	pool.Put(s)
-}
-
-// answer is the memory and the lease of one get's reply.
-type answer struct {
-	set     *answerSet
-	get     ports.GetReply
-	rawGet  ports.RawGetReply
-	expense ports.Expense
-}
-
-// fill sets the result of a get, and reports whether the batch has one. Errors are copied, because a receiver may
-// change its reply in place.
-func (a *answer) fill(g *get, merged *read.Merged, fault *ports.RegionFault) bool {
-	if fault != nil {
-		own := *fault
-		own.Regions, own.BucketKeys = slices.Clone(fault.Regions), slices.Clone(fault.BucketKeys)
-		a.get.Fault = &own
-		return true
-	}
-	switch p, ok := merged.Answer(g.key, g.ts); {
-	case !ok:
-		return false
-	case p == nil:
-		a.get.NotFound = true
-	case p.Err != nil:
-		a.get.Err = p.Err.Clone()
-		return g.verb == ports.VerbGet // a RawGet has no key errors
-	case p.Value == nil:
-		a.get.Value = []byte{}
-	default:
-		a.get.Value = p.Value
-	}
-	return true
-}
-
-// reply returns the result as the reply to a Get or a RawGet.
-func (a *answer) reply(verb ports.Verb) ports.Reply {
-	if verb == ports.VerbGet {
-		return &a.get
-	}
-	a.rawGet = ports.RawGetReply{ReplyHeader: a.get.ReplyHeader, Value: a.get.Value, NotFound: a.get.NotFound}
-	return &a.rawGet
 }
 
 // Release implements [ports.Lease].
@@ -131,3 +79,13 @@ func (a *answer) Release() { a.set.release() }
 
 // Expense implements [ports.Metered].
 func (a *answer) Expense() ports.Expense { return a.expense }
+
+// cloneFault copies a region error, which may be nil, because a receiver may change its reply in place.
+func cloneFault(f *ports.RegionFault) *ports.RegionFault {
+	if f == nil {
+		return nil
+	}
+	own := *f
+	own.Regions, own.BucketKeys = slices.Clone(f.Regions), slices.Clone(f.BucketKeys)
+	return &own
+}

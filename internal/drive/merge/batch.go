@@ -1,64 +1,79 @@
 package merge
 
 import (
-	"bytes"
-	"slices"
 	"time"
 
+	"github.com/tikvx/tikvx/core/raw"
+	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
 )
 
-// batch is the gets that gather in a lane, and then the sink of their request. Its store's mutex guards it. Once it is
-// sealed, only due and the gets' sinks change.
+// batch is the requests that gather in a lane, and then the sink of their shared request. Its store's mutex guards it.
+// Once it is sealed, only due, notices, the members' sinks and the state of the writes change.
 type batch struct {
-	ticket Ticket
-	class  class
-	gets   []get
-	// memory holds the keys of the gets.
-	memory []byte
-	// ts, limit and deadline are the highest of the gets'.
-	ts       ports.Timestamp
+	ticket  Ticket
+	class   class
+	members []member
+	// limit and deadline are the highest of the members'.
 	limit    time.Duration
 	deadline ports.Instant
 
 	sealed bool
-	// due is when the batch must be sent or, if it is sealed, when a get expires.
+	// size is the number of members in the request.
+	size int
+	// due is when the batch must be sent or, if it is sealed, when a member expires.
 	due ports.Instant
+
+	// The next fields belong to gets. memory holds their keys, and ts is their highest timestamp.
+	memory []byte
+	ts     ports.Timestamp
 	// expected is the store's latency when the batch was sealed.
 	expected time.Duration
 	// keys are the request's keys. send sets them without the mutex.
 	keys [][]byte
+
+	// writes has the writes, in the order of members.
+	writes raw.Merged
+	// notices are the events for writes that wait until the request has been submitted.
+	notices []notice
 }
 
-// add copies a get that must be sent by the given time.
-func (b *batch) add(g *get, due ports.Instant) {
-	own := *g
-	b.memory = append(b.memory, g.key...)
-	own.key = slices.Clip(b.memory[len(b.memory)-len(g.key):])
-	b.gets = append(b.gets, own)
-	b.ts = max(b.ts, g.ts)
-	b.limit = max(b.limit, g.limit)
-	b.deadline = max(b.deadline, g.deadline)
+func (b *batch) hasWrites() bool { return b.ticket.store.kind == sm.Writes }
+
+// add takes a member that must be sent by the given time.
+func (b *batch) add(m *member, due ports.Instant) {
+	b.members = append(b.members, *m)
+	b.limit = max(b.limit, m.limit)
+	b.deadline = max(b.deadline, m.deadline)
 	b.due = min(b.due, due)
 }
 
-// firstDeadline returns when the first get expires. The network watches the last deadline.
+func (b *batch) seal(now ports.Instant) {
+	b.sealed, b.ticket.sentAt, b.size = true, now, len(b.members)
+	if b.hasWrites() {
+		b.sealWrites(now)
+	}
+	b.due = b.firstDeadline()
+}
+
+// firstDeadline returns when the first member expires. The network watches the last deadline.
 func (b *batch) firstDeadline() ports.Instant {
 	first := ports.Never
-	for i := range b.gets {
-		if g := &b.gets[i]; g.sink != nil && g.deadline < b.deadline {
-			first = min(first, g.deadline)
+	for i := range b.members {
+		if m := &b.members[i]; m.sink != nil && m.deadline < b.deadline {
+			first = min(first, m.deadline)
 		}
 	}
 	return first
 }
 
-// expire moves the gets whose deadlines have passed to a list. It leaves those with the last deadline to the network.
-func (b *batch) expire(now ports.Instant, expired []get) []get {
-	for i := range b.gets {
-		if g := &b.gets[i]; g.sink != nil && g.deadline <= now && g.deadline < b.deadline {
-			expired = append(expired, *g)
-			g.sink = nil
+// expire moves the members whose deadlines have passed to a list. It leaves those with the last deadline to the
+// network.
+func (b *batch) expire(now ports.Instant, expired []member) []member {
+	for i := range b.members {
+		if m := &b.members[i]; m.sink != nil && m.deadline <= now && m.deadline < b.deadline {
+			expired = append(expired, *m)
+			m.sink = nil
 		}
 	}
 	b.due = b.firstDeadline()
@@ -67,28 +82,19 @@ func (b *batch) expire(now ports.Instant, expired []get) []get {
 
 // send submits the request of a sealed batch.
 func (b *batch) send() {
+	if b.hasWrites() {
+		b.sendWrites()
+	} else {
+		b.submit(b.readRequest())
+	}
+}
+
+func (b *batch) submit(req ports.Request) {
 	s := b.ticket.store
-	s.merger.submit(s.to, b.class.header(b.limit), b.request(), b.deadline, ports.Tok{Gen: 1}, b)
+	s.merger.submit(s.to, b.class.header(b.limit), req, b.deadline, ports.Tok{Gen: 1}, b)
 }
 
-func (b *batch) request() ports.Request {
-	if len(b.gets) == 1 {
-		return b.gets[0].request()
-	}
-	keys, mixed := make([][]byte, len(b.gets)), false
-	for i := range b.gets {
-		keys[i] = b.gets[i].key
-		mixed = mixed || b.gets[i].ts != b.ts
-	}
-	slices.SortFunc(keys, bytes.Compare)
-	b.keys = slices.CompactFunc(keys, bytes.Equal)
-	if b.ticket.key.verb == ports.VerbGet {
-		return &ports.BatchGetRequest{Keys: b.keys, TS: b.ts, NeedCommitTS: mixed}
-	}
-	return &ports.RawBatchGetRequest{Keys: b.keys, CF: b.class.cf}
-}
-
-// Post implements [ports.Sink]. It ends the gets, or repeats them.
+// Post implements [ports.Sink]. It ends the members, or repeats them.
 func (b *batch) Post(ev ports.Event) {
 	if !b.ticket.store.finishBatch(b, &ev) {
 		if ev.Lease != nil {
@@ -97,28 +103,29 @@ func (b *batch) Post(ev ports.Event) {
 		return
 	}
 	defer b.recycle()
-	if len(b.gets) > 1 && ev.Kind == ports.EventReply {
-		b.distribute(&ev)
-		return
+	switch {
+	case b.size == 1 || ev.Kind != ports.EventReply:
+		b.forward(ev)
+	case b.hasWrites():
+		b.answerWrites(&ev)
+	default:
+		b.answerGets(&ev)
 	}
-	for i := range b.gets {
-		if g := &b.gets[i]; g.sink != nil {
-			ev.Tok = g.tok
-			g.sink.Post(ev)
+}
+
+// forward gives the same event to each member. Only a batch of one may get a reply this way.
+func (b *batch) forward(ev ports.Event) {
+	for i := range b.members {
+		if m := &b.members[i]; m.sink != nil {
+			ev.Tok = m.tok
+			m.sink.Post(ev)
 		}
 	}
 }
 
-// recycle gives up the gets of a batch that has ended.
+// recycle gives up the members of a batch that has ended.
 func (b *batch) recycle() {
-	clear(b.gets)
-	b.ticket.store.merger.getLists.Put((*[maxGets]get)(b.gets[:maxGets]))
-	b.gets = nil
-}
-
-// repeat sends a get alone.
-func (b *batch) repeat(g *get) {
-	s := b.ticket.store
-	s.penalize(b.ticket.key)
-	s.merger.submit(s.to, b.class.header(g.limit), g.request(), g.deadline, g.tok, g.sink)
+	clear(b.members)
+	b.ticket.store.merger.memberLists.Put((*[maxMembers]member)(b.members[:maxMembers]))
+	b.members = nil
 }

@@ -19,21 +19,15 @@ import (
 // Parameters of the hot read scenario, in which so many tasks read a few keys that their gets are merged. Others write,
 // delete and lock those keys, and the region splits.
 const (
-	// One seed in hotReadSeeds also runs this scenario.
-	hotReadSeeds = 4
-	hotKeys      = 12
-	hotReaders   = 48
-	hotWriters   = 2
-	hotPeriod    = time.Second
+	hotKeys    = 12
+	hotReaders = 48
+	hotWriters = 2
 )
 
 // hotReadScenario is one run of the scenario.
 type hotReadScenario struct {
-	world          *sim.World
+	hotScenario
 	reader, writer *app.Client
-	report         Report
-	end            ports.Instant
-	running        int
 	// shared is the timestamp of the readers that take none of their own.
 	shared ports.Timestamp
 	// acknowledged has the commit_ts of each key's last commit that has returned.
@@ -49,17 +43,8 @@ type hotRead struct {
 	value    []byte
 }
 
-func hotKey(i int) []byte { return fmt.Appendf(nil, "hot/%02d", i) }
-
-// addHotReads adds the results of the scenario if the seed selects it.
-func (r *Report) addHotReads(trace io.Writer) {
-	if r.Seed%hotReadSeeds == 3 {
-		r.addFindings(runHotReadScenario(r.Seed, trace))
-	}
-}
-
 func runHotReadScenario(seed uint64, trace io.Writer) Report {
-	s := &hotReadScenario{}
+	s := &hotReadScenario{hotScenario: hotScenario{name: "hot reads"}}
 	w, err := sim.New(sim.Config{
 		Seed: seed, Faults: sim.AllFaults, TiKV85: onTiKV85(seed), Trace: trace, Reads: sim.Capacity{PerSecond: 2000},
 	})
@@ -78,33 +63,15 @@ func runHotReadScenario(seed uint64, trace io.Writer) Report {
 		s.failf("%v", err)
 		return s.report
 	}
-	s.watchBatches(seed/hotReadSeeds%4 == 3)
+	s.watchBatches(seed/hotSeeds%4 == 3)
 	lockTime := draw(w, 0, 10*time.Millisecond, 40*time.Millisecond)
 	w.Intercept(ports.VerbCommit, func(x *sim.Exchange) {
 		if s.end != 0 { // the set-up is over
 			x.Delay(lockTime)
 		}
 	})
-	s.start("setup", s.setUp)
-	w.Run(w.Now().Add(faultPeriod), s.finished)
-	w.Heal()
-	if w.Run(w.Now().Add(drainTime), s.finished) {
-		s.start("audit", s.audit)
-	}
-	if !w.Run(w.Now().Add(auditTime), s.finished) {
-		s.failf("%d tasks have not returned", s.running)
-	}
+	s.run(s.setUp, s.audit)
 	return s.report
-}
-
-func (s *hotReadScenario) finished() bool { return s.running == 0 }
-
-func (s *hotReadScenario) start(name string, f func(*sim.Task)) {
-	s.running++
-	s.world.Go(name, func(task *sim.Task) {
-		f(task)
-		s.running--
-	})
 }
 
 // setUp writes the keys, and starts the other tasks.
@@ -233,8 +200,4 @@ func (r *hotRead) matches(versions []sim.Version) bool {
 		}
 	}
 	return r.value == nil
-}
-
-func (s *hotReadScenario) failf(format string, args ...any) {
-	s.report.Wrong = append(s.report.Wrong, "hot reads: "+fmt.Sprintf(format, args...))
 }

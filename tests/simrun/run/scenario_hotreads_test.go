@@ -13,8 +13,8 @@ func TestHotReadsEndBatchesInEveryWay(t *testing.T) {
 		runs, last = 2, MarkMergedMixed
 	}
 	for n := range runs {
-		r := runHotReadScenario(n*hotReadSeeds+3, nil)
-		require.Empty(t, r.Wrong, "seed %d", n*hotReadSeeds+3)
+		r := runHotReadScenario(n*hotSeeds+3, nil)
+		require.Empty(t, r.Wrong, "seed %d", n*hotSeeds+3)
 		sum.Add(r)
 	}
 	for mark := MarkMerged; mark <= last; mark++ {
