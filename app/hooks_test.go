@@ -384,7 +384,7 @@ func observes(f *ast.FuncDecl) (found bool) {
 			case *ast.SelectorExpr:
 				found = found || fn.Sel.Name == "observe"
 			case *ast.Ident:
-				found = found || fn.Name == "observeSeq"
+				found = found || fn.Name == "observeSeq" || fn.Name == "observeScan"
 			}
 		}
 		return true

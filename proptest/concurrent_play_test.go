@@ -431,10 +431,11 @@ func (c *caller) fetch(ctx context.Context, keys [][]byte, body []action, e *eve
 		pairs = locked.Pairs
 	case "scan":
 		for kv, failure := range c.tx.Scan(ctx) {
-			if err = failure; err == nil {
-				note(kv)
-				c.performInScan(body, e)
+			if err = failure; err != nil {
+				break
 			}
+			note(kv)
+			c.performInScan(body, e)
 		}
 	}
 	if value != nil {

@@ -32,7 +32,7 @@ func Get(ctx context.Context, s *app.Snapshot, key []byte) (Holder, error) {
 
 // List returns the holders of the keys with a prefix that are live at the snapshot's timestamp, in key order. A key
 // whose value is not a lease record yields [ErrFormat] and a Holder with only that key, and the loop may continue. Any
-// other error is the last item.
+// other error is the last item, at which the loop must stop; see [app.Snapshot.Scan].
 func List(ctx context.Context, s *app.Snapshot, prefix []byte) iter.Seq2[Holder, error] {
 	return ListRange(ctx, s, app.PrefixRange(prefix))
 }
@@ -47,7 +47,9 @@ func ListRange(ctx context.Context, s *app.Snapshot, r app.KeyRange) iter.Seq2[H
 		}
 		for kv, err := range s.Scan(ctx, within) {
 			if err != nil {
-				yield(Holder{}, err)
+				if yield(Holder{}, err) {
+					continue // so the snapshot learns that the error was ignored
+				}
 				return
 			}
 			record, err := decode(kv.Key, kv.Value)

@@ -387,3 +387,23 @@ func TestSerializableScanConflictsWithAChangeOnALaterPage(t *testing.T) {
 		require.ErrorIs(w, errorOf(tx.Commit(w.ctx)), app.ErrConflict)
 	})
 }
+
+// The loop drops the conflict of its first attempt, in which it has locked a newer version of a record.
+func TestUpdateRetriesIfALoopIgnoresAConflict(t *testing.T) {
+	run(t, func(w world) {
+		w.do(put(full, rec{ID: "1", City: "a"}))
+		runs := 0
+		var got []rec
+		w.NoErr(w.try(func(ctx context.Context, tx *app.Txn) error {
+			runs, got = runs+1, nil
+			w.NoErr(get(full, ids.Key("1"))(ctx, tx))
+			w.lockNewer(ctx, tx, runs, "1", put(full, rec{ID: "1", City: "b"}))
+			for r := range full.Scan(ctx, tx, table.Query{Range: cities.Range()}) {
+				got = append(got, r)
+			}
+			return nil
+		}, app.Pessimistic()))
+		require.Equal(w, 2, runs)
+		require.Equal(w, []rec{{ID: "1", City: "b"}}, got)
+	})
+}
