@@ -35,10 +35,11 @@ func deleteRaw(ctx context.Context, t *Target, r app.KeyRange) error {
 	return t.expectDeleted(ctx, r, err)
 }
 
-// insist repeats a removal that the barrier of an earlier call's backup or feed has blocked.
+// insist repeats a removal that the barrier of an earlier call's backup has blocked. Any other ErrBlocked is wrong:
+// the calls retire their feeds, and their dumps have ended.
 func (t *Target) insist(remove func(*app.Admin) error) error {
 	err := remove(t.db.Admin())
-	if errors.Is(err, app.ErrBlocked) {
+	if t.hasBackup && errors.Is(err, app.ErrBlocked) {
 		return remove(t.db.Admin().IgnoringBackups())
 	}
 	return err

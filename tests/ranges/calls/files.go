@@ -96,6 +96,7 @@ func (t *Target) changeDuringBackup(ctx context.Context, dir string, opts backup
 	}
 	running, stop := context.WithCancel(ctx)
 	defer stop()
+	t.hasBackup = true
 	go func() { done <- backup.Run(running, t.db, dir, opts) }()
 	select {
 	case err := <-done:

@@ -40,6 +40,8 @@ type Target struct {
 	space ranges.Space
 	// collected is a timestamp that GC has passed, or 0.
 	collected ports.Timestamp
+	// hasBackup is set once a backup has run. Its GC barrier outlasts it.
+	hasBackup bool
 }
 
 // The values of all keys: between calls they have the first.
