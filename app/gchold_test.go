@@ -35,7 +35,7 @@ func TestHoldReleasedDuringAcquireStopsRequests(t *testing.T) {
 		require.NoError(t, err)
 		defer func() { require.NoError(t, db.Close(t.Context())) }()
 		h := &Hold{client: db, ts: 1}
-		require.NoError(t, db.startBarrier())
+		require.NoError(t, db.gcHolds.startBarrier(db))
 		require.NotNil(t, db.gcHolds.register(h))
 		h.releaseAsync()
 		h.notifyBarrier()

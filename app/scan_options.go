@@ -73,29 +73,15 @@ func Before(end []byte) ScanOption { return boundsOption{End: bytes.Clone(end)} 
 type boundsOption ports.KeyRange
 
 func (o boundsOption) applyScan(s *scanSettings) {
-	s.bounds = intersection(s.bounds, ports.KeyRange(o))
+	s.bounds = key.Intersection(s.bounds, ports.KeyRange(o))
 	s.narrow()
 }
 
 // narrow computes keyRange. An empty base range is kept unchanged, so that an end before the start is still rejected.
 func (s *scanSettings) narrow() {
 	if s.keyRange = s.base; !s.base.Empty() {
-		s.keyRange = intersection(s.base, s.bounds)
+		s.keyRange = key.Intersection(s.base, s.bounds)
 	}
-}
-
-// intersection returns the range of the keys that are in both a and b. If there are none, its end equals its start.
-func intersection(a, b ports.KeyRange) ports.KeyRange {
-	if bytes.Compare(b.Start, a.Start) > 0 {
-		a.Start = b.Start
-	}
-	if endsBefore(b.End, a.End) {
-		a.End = b.End
-	}
-	if a.Empty() {
-		a.End = a.Start
-	}
-	return a
 }
 
 // Limit ends a scan after n pairs; it is unrelated to [Limits], which bounds sizes, and to [Unlimited], which concerns

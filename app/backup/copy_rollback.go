@@ -108,14 +108,18 @@ func (c *copier) hasSameChanges(ctx context.Context, x rollback) (bool, error) {
 // segment with a lost write. It therefore counts only if the job would write such a line too.
 func (c *copier) hasSameSegment(ctx context.Context, f *folder, s entry, o Object) (bool, error) {
 	_, compared := c.r.divide()
+	feeds, err := f.feedsAt(ctx, s.through)
+	if err != nil {
+		return false, err
+	}
 	isEqual, _, err := c.matches(ctx, o, func(w io.Writer) error {
-		return c.r.encodeAgain(ctx, f, s, compared, beginSegment(w, c.r.job, s, nil))
+		return c.r.encodeAgain(ctx, f, s, compared, beginSegment(w, c.r.job, s, nil, feeds...))
 	})
 	if isEqual || err != nil || compared == nil {
 		return isEqual, err
 	}
 	isEqual, isRead, err := c.matches(ctx, o, func(w io.Writer) error {
-		return c.r.encodeAgain(ctx, f, s, compared, beginSegment(w, c.r.job, s, compared))
+		return c.r.encodeAgain(ctx, f, s, compared, beginSegment(w, c.r.job, s, compared, feeds...))
 	})
 	if !isEqual || isRead {
 		return isEqual, err

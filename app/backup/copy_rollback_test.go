@@ -16,6 +16,7 @@ import (
 
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/app"
+	appfeed "github.com/tikvx/tikvx/app/feed"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -103,6 +104,33 @@ func TestFolderThatWentBackAloneStaysRestorable(t *testing.T) {
 			require.Contains(w, w.logged(), moveWarning)
 			require.Zero(w, w.progress().FolderMismatches)
 			w.requireExact(at)
+		})
+	})
+}
+
+func TestRollbackIsComparedWithSegmentsThatListFeeds(t *testing.T) {
+	forEachAccess(t, func(t *testing.T, store *memStore, opts *CopyOptions) {
+		simulate(t, sim.Config{}, func(w *world) {
+			w.write(data{"a": "1"})
+			ctx, cancel := context.WithTimeout(w.Context(), time.Second)
+			defer cancel()
+			apply := func(_ context.Context, tx *app.Txn, _ []app.Change) error { return tx.Put([]byte("n"), []byte("1")) }
+			err := appfeed.Run(ctx, w.db, []byte("f"), app.SingleKey([]byte("a")), apply, appfeed.Options{Existing: true})
+			require.ErrorIs(w, err, context.DeadlineExceeded)
+			w.opts.Copy = opts
+			w.copyOnce()
+			snapshot := w.disk.copy()
+			w.write(data{"b": "1"})
+			w.copyOnce()
+			var exported strings.Builder
+			_, err = Export(w.Context(), w.copied(store), &exported, ExportOptions{})
+			w.NoErr(err)
+			require.Contains(w, exported.String(), `"effects_hex":["6e"]`)
+
+			w.disk.restore(snapshot)
+			w.copyOnce()
+			require.Contains(w, w.logged(), moveWarning)
+			require.Zero(w, w.progress().FolderMismatches)
 		})
 	})
 }

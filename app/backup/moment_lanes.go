@@ -34,6 +34,7 @@ type lane struct {
 // cores that they may, and members that are read ahead take memory.
 func (f *folder) newLane(m *moment) *lane {
 	l := &lane{moment: newMoment(m.base, m.at, m.keys, m.changes[0].Dir)}
+	l.moment.last = m.last
 	l.reader.identity = f.identity
 	l.reader.inexact = map[entry]app.KeyRange{}
 	l.reader.workers.Limit = 1

@@ -1,7 +1,6 @@
 package dump
 
 import (
-	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -136,7 +135,10 @@ func (c *replaceCase) draw(db *app.Client) {
 	if !isDump || c.opts.Edited {
 		c.random.Shuffle(len(rows), func(i, j int) { rows[i], rows[j] = rows[j], rows[i] })
 	}
-	text := cmp.Or(strings.Join(rows, ""), "key,value\n")
+	if !isDump && len(rows) == 0 { // only a dump may have no rows
+		isDump, c.opts.Edited = true, true
+	}
+	text := strings.Join(rows, "")
 	if isDump {
 		header := dumpfile.AppendHeader(nil, &dumpfile.Header{Version: Version, Raw: c.raw, TTLs: c.raw, Range: dumped})
 		text = string(header) + strings.Join(rows, "") + string(dumpfile.AppendTrailer(nil, sum, dumped))

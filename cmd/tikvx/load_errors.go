@@ -47,6 +47,8 @@ func explainLoad(err error) error {
 		return withRemedy("; copy the file again, or repeat the dump; an edited dump must keep its last line")
 	case errors.Is(err, dump.ErrChecksum) && !isPartialLoad(err):
 		return withRemedy("; if you edited it on purpose, add --edited, and otherwise use an intact copy")
+	case format != nil && strings.Contains(text, "no row of the input"):
+		return withRemedy("; otherwise check the range, --columns and --key-format")
 	case format != nil:
 		return withRemedy("")
 	case errors.Is(err, tikvx.ErrTooLarge) && strings.Contains(text, "raft-entry-max-size"):

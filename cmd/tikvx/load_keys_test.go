@@ -38,7 +38,7 @@ func TestLoadChangesNothingIfItMisreadsTheKeys(t *testing.T) {
 		status      int
 		message     string
 	}{
-		{"a,v", "--key-format tuple --replace --prefix (1)", 2, "no row of standard input is in the range"},
+		{"a,v", "--key-format tuple --replace --prefix (1)", 2, "no row of the input is in the range.*--key-format"},
 		{"(2),v", "--key-format tuple --replace --prefix (1) --dry-run", 2, "no row of"},
 		{"eu/1,v", "--replace --prefix asia/", 0, "1 key outside the range"},
 		{"eu/1,v", "--replace --prefix asia/ --dry-run", 0, "1 key outside the range"},
@@ -54,7 +54,9 @@ func TestLoadChangesNothingIfItMisreadsTheKeys(t *testing.T) {
 		{"(1),v", "", 2, "keys of standard input look like tuples.*--key-format bytes"},
 		{"(1),v", "--dry-run --replace --all --key-format bytes", 0, "^$"},
 		{"a,v", "--dry-run --key-format tuple", 0, "^$"},
-		{"", "--dry-run --replace --all", 0, "^$"},
+		{"", "--replace --all", 2, "has no rows.*delete-range"},
+		{"", "--dry-run --replace --all", 2, "has no rows"},
+		{"", "", 0, "^$"},
 	} {
 		status, _, stderr := callWith(t, "key,value\n"+c.rows, strings.Fields("load --yes --pd "+u.pd+" "+c.flags)...)
 		require.Equal(t, c.status, status, "%v: %s", c, stderr)

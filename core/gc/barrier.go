@@ -91,6 +91,9 @@ type Verdict struct {
 // that barrier down: it creates a barrier with a new name and deletes the old barrier. For the same reason a deleted
 // name is never reused.
 type Barrier struct {
+	// Label follows [BarrierPrefix] in the barrier's names. It must not change after the start.
+	Label string `fp:"-"`
+
 	state barrierState
 	// gen is the generation of the request in flight, which was sent at sentAt.
 	gen     uint32
@@ -449,7 +452,7 @@ func (b *Barrier) needsSet(now ports.Instant) bool {
 
 func (b *Barrier) set(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	if b.name == "" {
-		b.name = BarrierPrefix + strconv.FormatUint(env.Rand.Uint64(), 16)
+		b.name = BarrierPrefix + b.Label + strconv.FormatUint(env.Rand.Uint64(), 16)
 	}
 	b.adjustAt = ports.Never
 	b.send(env, now, barrierRequest{name: b.name, ts: b.holders[0].ts}, out)

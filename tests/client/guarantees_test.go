@@ -122,6 +122,9 @@ var guarantees = []guarantee{
 	{"Foreign positions are rejected", []string{
 		"app/feed/TestRestoredPositionIsRefused", "app/feed/TestOtherDataIsLeftAlone",
 	}},
+	{"Position and effects stay together", []string{
+		"app/feed/TestRestoreIsRefusedOrRight", "app/feed/TestEffectsDoNotReachANewClusterAlone",
+	}},
 	{"Indexes are exact", []string{
 		"app/table/TestCallsAgainstMap", "app/table/TestCallsDuringBuild", "app/table/TestDeploymentUnderFaults",
 		"app/table/TestSearchOldWriter", "app/table/TestLatePrewrite",
@@ -216,6 +219,7 @@ var guarantees = []guarantee{
 	{"Backups and feeds", []string{
 		"app/backup/TestExportsHaveNoRemovedKeys", "app/backup/TestDestroyRangeIsBlockedByABackup",
 		"app/feed/TestVersionsStayUntilTheFeedHasAppliedTheirDeletion",
+		"app/dump/TestRunningDumpBlocksTheRemovalOfItsKeys",
 	}},
 	{"Flashback restores the range", []string{
 		"TestFlashbackRestoresOnlyItsRange",
