@@ -98,6 +98,11 @@ func TestAmbiguousCSVIsRejectedWithLineAndCause(t *testing.T) {
 		opts       CSVOptions
 	}{
 		{text: "id,name\nsecret,1", want: `no CSV header names the columns "key" and "value"; name other columns`},
+		{text: "Prices\nkey|value\nsecret|1", want: "line 2: the header's columns are separated by '|'; add --separator '|'"},
+		{text: "key;value\nsecret;1", want: "add --separator ';'", opts: CSVOptions{Separator: ','}},
+		{"id:name\nsecret:1", "add --separator ':'", csvOptions("id name", false)},
+		{"id,1,2\nsecret,a,b", "a position or a name; give two positions, such as --columns 1,3", csvOptions("id 2", false)},
+		{"id,2025,2026\nsecret,a,b", "such as --columns 1,3 --no-header --skip 1", csvOptions("1 2026", false)},
 		{text: "[\n{}]", want: "the input is a JSON array"},
 		{text: "# export\n" + rowsOf(data{"secret": "1"}), want: "looks like JSON Lines"},
 		{text: ",,\n", want: "only empty rows"},
