@@ -57,7 +57,6 @@ func (s *interpreter) parseScript(ctx context.Context, text string) (*script, er
 			return nil, err
 		}
 		step.line++
-		s.line = step.line
 		var err error
 		step.statement, err = s.parse(line, true)
 		switch ended := parsed.end.name != ""; {

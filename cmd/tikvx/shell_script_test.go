@@ -68,10 +68,10 @@ func TestScriptIsCheckedBeforeItRuns(t *testing.T) {
 		"put k -5":                          `unknown shorthand flag.*as in put -- -1`,
 		"put k 'v":                          `word 3: the closing ' is missing`,
 		`put k \q`:                          `word 3: invalid escape`,
-		`put k {"limit":20}`:                `word 3: the shell would drop its quotes; .* '\{"limit":20\}'`,
-		`put k [1,{"a": 2}]`:                `word 3: the shell would drop its quotes`,
-		`put ['a'] v`:                       `word 2: the shell would drop its quotes`,
-		`scan --prefix={"a`:                 `word 2: the shell would drop its quotes`,
+		`put k {"limit":20}`:                `word 3: its quotes may be data.* '\{"limit":20\}'`,
+		`put k [1,{"a": 2}]`:                `word 3: its quotes may be data`,
+		`put ['a'] v`:                       `word 2: its quotes may be data`,
+		`scan --prefix={"a`:                 `word 2: its quotes may be data`,
 		"put k (1)":                         `VALUE: only keys can be tuples`,
 		"put (k) v":                         `word 2: element 1 of the tuple`,
 		"put (1)x v":                        `word 2: text follows the tuple`,
@@ -103,29 +103,38 @@ func TestScriptIsCheckedBeforeItRuns(t *testing.T) {
 	}
 }
 
-func TestShellAcceptsQuotesAfterBracketsThatAreNoJSON(t *testing.T) {
-	u := cli{t: t, pd: cluster(t, sim.Config{})}
-	for _, word := range []string{
-		`{user1}:"first name"`, `[1]"a b"`, `{user:"a b"}`, `{"user 1"}:name`, `["user 1"]:name`, `[a"b c"]`,
+func TestWordsWithTwoReadingsAreRejected(t *testing.T) {
+	down := porttest.Refusing(t)
+	for want, words := range map[string][]string{
+		"looks like a Windows path": {
+			`C:\temp\new`, `"C:\temp\new"`, `c:\temp\x64`, `"dir=D:\a\b"`, `".\new folder"`, `%TEMP%\new`, `"\\nas\backup"`,
+		},
+		"may be an escape or data":       {`CORP\tom`, `a\tb`, `logs\2024`},
+		"invalid escape":                 {`C:\Users`},
+		"its quotes may be data":         {`name="ada"`, `name='ada'`, `{user1}:"first name"`, `user'1'`, `5"`},
+		"text follows the closing quote": {`"a"'b'`, `'{"name":"O'Brien"}'`},
 	} {
-		status, _, stderr := callWith(t, "put "+word+" Ada\ncommit\n", "shell", "--pd", u.pd)
-		require.Zero(t, status, stderr)
-		require.Contains(t, stderr, "the quotes inside it are dropped")
-		key := strings.ReplaceAll(word, `"`, "")
-		u.expect(key+"\tAda\n", "scan", "--prefix", key)
+		for _, word := range words {
+			for _, line := range []string{"put k " + word, "del " + word, "scan --prefix=" + word} {
+				status, _, stderr := callWith(t, line+"\ncommit", "shell", "--pd", down)
+				require.Equal(t, statusUsage, status, "%s: %s", line, stderr)
+				require.Contains(t, stderr, want, line)
+			}
+		}
 	}
+	_, _, stderr := callWith(t, `get ("dir", "C:\temp")`, "shell", "--pd", down)
+	require.Contains(t, stderr, "looks like a Windows path")
 }
 
 func TestEscapeInSingleQuotesIsRejected(t *testing.T) {
 	down := porttest.Refusing(t)
 	for word, spellings := range map[string]string{
-		`'{"dir":"C:\\temp"}'`:   `"\\\\" to keep it as it is, or "\\" to decode it`,
-		`'{"dir":"C:\\\\temp"}'`: `"\\\\" to keep it as it is, or "\\" to decode it`,
-		`'["a \"big\" sale"]'`:   `"\\\"" to keep it as it is, or "\"" to decode it`,
-		`'it\'s\n'`:              `"\\n" to keep it as it is, or "\n" to decode it`,
-		`--value-format='\x00'`:  `"\\x00" to keep it as it is, or "\x00" to decode it`,
-		`a'\t'`:                  `"\\t" to keep it as it is, or "\t" to decode it`,
-		`'C:\Users'`:             `\\ for each backslash`,
+		`'a\\b'`:                `"\\\\" to keep it as it is, or "\\" to decode it`,
+		`'["a \"big\" sale"'`:   `"\\\"" to keep it as it is, or "\"" to decode it`,
+		`'it\'s\n'`:             `"\\n" to keep it as it is, or "\n" to decode it`,
+		`--value-format='\x00'`: `"\\x00" to keep it as it is, or "\x00" to decode it`,
+		`'CORP\ada\Users'`:      `"\\a" to keep it as it is`,
+		`'CORP\Users'`:          `\\ for each backslash`,
 	} {
 		status, _, stderr := callWith(t, "put k "+word+"\ncommit", "shell", "--pd", down)
 		require.Equal(t, statusUsage, status, stderr)
@@ -137,8 +146,12 @@ func TestEscapeInSingleQuotesIsRejected(t *testing.T) {
 func TestUnambiguousQuotesKeepTheirMeaning(t *testing.T) {
 	u := cli{t: t, pd: cluster(t, sim.Config{})}
 	for word, want := range map[string]string{
-		`'it\'s'`: "it's", `'{"n":1}'`: `{"n":1}`, `"C:\\temp"`: `C:\temp`, `"a\tb"`: "a\tb", `a\tb`: "a\tb",
-		`"'a\tb'"`: "'a\tb'", `"{\"dir\":\"C:\\\\temp\"}"`: `{"dir":"C:\\temp"}`,
+		`'it\'s'`: "it's", `'{"n":1}'`: `{"n":1}`, `"C:\\temp"`: `C:\temp`, `"a\tb"`: "a\tb", `a\x09b`: "a\tb",
+		`O'Brien's`: "O'Brien's", `dogs'`: "dogs'", `\x00\n`: "\x00\n", `C:\\temp`: `C:\temp`, `"Q:\n A"`: "Q:\n A",
+		`"Done.\nNext"`: "Done.\nNext", `C:\temp --value-format escaped`: "C:\temp",
+		`'C:\temp\new'`: `C:\temp\new`, `'\\nas\My Files'`: `\\nas\My Files`,
+		`'{"a":"\n\u00e9\"\\","b":"O\'Brien"}'`: `{"a":"\n\u00e9\"\\","b":"O'Brien"}`,
+		`"'a\tb'"`:                              "'a\tb'", `"{\"dir\":\"C:\\\\temp\"}"`: `{"dir":"C:\\temp"}`,
 	} {
 		u.expectWithInput("put 'k' "+word+"\ncommit", "", "shell")
 		u.expect(want, "get", "k")
@@ -215,11 +228,9 @@ func TestWordsOfShell(t *testing.T) {
 	require.NotContains(t, out, "--raw")
 }
 
-func TestShellWarnsOfQuotesWithTwoMeanings(t *testing.T) {
+func TestShellWarnsOfOutputWithTwoMeanings(t *testing.T) {
 	defaultCluster(t)
 	for line, want := range map[string]struct{ out, warning string }{
-		`put a"b c"d v`:     {`ab cd	v`, "line 2: word 2: the quotes inside it are dropped"},
-		`put k "a"'b'`:      {`k	ab`, "line 2: word 3: the quotes inside it are dropped"},
 		`put "--json" '-5'`: {`--json	-5`, "a printed key or value has quotes"},
 		`put k '"a"'`:       {`k	"a"`, "a printed key or value has quotes"},
 	} {

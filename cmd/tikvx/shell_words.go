@@ -9,6 +9,9 @@ import (
 
 // parseWord decodes a key from a result of [syntax.SplitWords], and reports whether it was written as a tuple.
 func (k *keyFlags) parseWord(word string) (key []byte, isTuple bool, err error) {
+	if err := k.shell.checkEscapes(word, k.format); err != nil {
+		return nil, false, err
+	}
 	if strings.HasPrefix(word, "(") {
 		key, err = syntax.ParseTuple([]byte(word))
 		return key, true, err
@@ -24,9 +27,12 @@ func (k *keyFlags) parseWord(word string) (key []byte, isTuple bool, err error) 
 }
 
 // parseWord decodes a value from a result of [syntax.SplitWords].
-func (v *valueFlags) parseWord(word string) ([]byte, error) {
+func (v *valueFlags) parseWord(s *interpreter, word string) ([]byte, error) {
 	if strings.HasPrefix(word, "(") {
 		return nil, usageError("VALUE: only keys can be tuples; quote a value that begins with (")
+	}
+	if err := s.checkEscapes(word, v.format); err != nil {
+		return nil, usageError("VALUE: " + err.Error())
 	}
 	value, err := syntax.Unescape([]byte(word))
 	if err == nil && notation(v.format) != asEscaped {
@@ -38,17 +44,27 @@ func (v *valueFlags) parseWord(word string) ([]byte, error) {
 	return value, nil
 }
 
+// checkEscapes fails if a word's escapes may be data, unless its format asks for escapes.
+func (s *interpreter) checkEscapes(word, format string) error {
+	if notation(format) == asEscaped {
+		return nil
+	}
+	return s.doubts[word]
+}
+
 // appendData appends a key or value as an escaped line. s is nil outside the shell.
 //
-// If the shell would silently read that text back as other bytes, a terminal gets it in quotes. Other output stays in
-// the one format that programs parse, and the first such text causes a warning.
+// If the shell would doubt that text's escapes, or silently read it back as other bytes, a terminal gets it in quotes.
+// Other output stays in the one format that programs parse, and the first text that would be misread causes a warning.
 func (s *interpreter) appendData(dst, data []byte) []byte {
 	line := syntax.AppendEscaped(dst, data, "")
-	switch {
-	case s == nil || s.warnedOfOutput || !syntax.IsMisread(string(line[len(dst):])):
-	case s.printsToTerminal:
-		return syntax.AppendQuoted(dst, data)
-	default:
+	if s == nil {
+		return line
+	}
+	switch text := string(line[len(dst):]); {
+	case s.printsToTerminal && (syntax.IsMisread(text) || syntax.NeedsQuotes(text)):
+		return append(dst, syntax.WithoutPaths(string(syntax.AppendQuoted(nil, data)))...)
+	case !s.warnedOfOutput && syntax.IsMisread(text):
 		s.warnedOfOutput = true
 		s.t.note("warning: a printed key or value has quotes or spaces around it, or looks like a flag; " +
 			"put it in quotes to use it in a command")

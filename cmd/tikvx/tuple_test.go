@@ -62,8 +62,9 @@ func checkReadBack(t require.TestingT, key []byte) {
 	require.Equal(t, string(key), string(parsed))
 	for _, format := range []notation{asBytes, asEscaped, asHex} {
 		keys := keyFlags{format: string(format), shell: &interpreter{}}
-		words, _, err := syntax.SplitWords("--after=" + keys.argument(key))
+		words, doubts, err := syntax.SplitWords("--after=" + keys.argument(key))
 		require.NoError(t, err)
+		require.Empty(t, doubts)
 		require.Len(t, words, 1)
 		parsed, err := keys.parse("--after", strings.TrimPrefix(words[0], "--after="))
 		require.NoError(t, err)
@@ -92,6 +93,8 @@ func TestPrintedKeysAreReadBack(t *testing.T) {
 func FuzzNotation(f *testing.F) {
 	f.Add(`("a\x00", b'', -7, 1.5e3, true, uuid(00000000000000000000000000000001))`)
 	f.Add(`scan --prefix=("a", 1) "-b"'c' \x28`)
+	f.Add("C:\temp .\new")
+	f.Add("\x02C:\temp\x00")
 	f.Add("\x02a\x00\x15\x01")
 	f.Fuzz(func(t *testing.T, text string) {
 		checkReadBack(t, []byte(text))

@@ -40,7 +40,7 @@ func (v *valueFlags) parse(ctx context.Context, t *target, arg string) ([]byte, 
 	case notation(v.format) == asTuple:
 		return nil, usageError("--value-format: only keys can be tuples")
 	case t.shell != nil:
-		return v.parseWord(arg)
+		return v.parseWord(t.shell, arg)
 	}
 	input, path := []byte(arg), ""
 	if !v.literal {
