@@ -101,6 +101,9 @@ func (c class) draw(seed int) (best program) {
 func (s search) compare(t *testing.T, p program) (outcomes, runs int) {
 	p = s.adapt(p)
 	b := s.budget()
+	if s.bounds.AllOrders && !s.bounds.Thorough && !p.hasDeadline() {
+		b.expiries = 1
+	}
 	promised := p
 	promised.split = p.split && (s.bounds.AllOrders || s.bounds.Thorough)
 	want := enumerate(promised, b, unlimited).outcomes
@@ -115,6 +118,12 @@ func (s search) compare(t *testing.T, p program) (outcomes, runs int) {
 		t.Errorf("the search finds outcomes that the interpreter does not:\n%s", strings.Join(extra, "\n"))
 	}
 	return len(want), runs
+}
+
+func (p program) hasDeadline() bool {
+	return slices.ContainsFunc(p.tasks, func(t task) bool {
+		return slices.ContainsFunc(t.ops, func(o op) bool { return o.verb == deadline })
+	})
 }
 
 func difference(a, b map[string]bool) (onlyInA []string) {

@@ -41,7 +41,7 @@ var families = []family{
 	{"locks", generator.locks, 7, 24, []search{orders, reducedThorough}},
 	{"deadlines", generator.deadlines, 3, 14, []search{orders, oneExpiry}},
 	{"leases", generator.leases, 7, 4, []search{oneExpiry}},
-	{"ttl-locks", generator.ttlLocks, 5, 4, []search{oneExpiry}},
+	{"ttl-locks", generator.ttlLocks, 5, 4, []search{reduced, oneExpiry}},
 	{"variables", generator.variables, 4, 6, []search{thorough}},
 	{"goroutines", generator.goroutines, 3, 2, []search{oneExpiry}},
 	{"small-late-writes", generator.lateWrites, 2, 6, []search{thorough.with(sim.SiteRequestLost)}},

@@ -34,9 +34,11 @@ func fencedWrite(ctx context.Context, l *lease.Lease) error {
 }
 
 func TestLeaseOperationsAreSingleSteps(t *testing.T) {
-	got := searchFor(t, sim.Config{}, sim.Bounds{AllOrders: true}, tasksOf(candidate(noWork), candidate(noWork)))
+	bounds := sim.Bounds{AllOrders: true, NoExpiries: true}
+	got := searchFor(t, sim.Config{}, bounds, tasksOf(candidate(noWork), candidate(noWork)))
 	require.Equal(t, []string{"++", "+-", "-+"}, got.outcomes)
 	require.Equal(t, 4, got.runs)
+	require.Contains(t, got.report, "NoExpiries is set")
 }
 
 func TestRenewalsAndFencesKeepReduce(t *testing.T) {
@@ -44,7 +46,75 @@ func TestRenewalsAndFencesKeepReduce(t *testing.T) {
 		time.Sleep(2500 * time.Millisecond)
 		return fencedWrite(ctx, l)
 	})
-	got := allOrders(t, tasksOf(slow, candidate(fencedWrite)))
+	got := withAndWithoutReduce(t, sim.Config{}, sim.Bounds{NoExpiries: true}, tasksOf(slow, candidate(fencedWrite)))
 	require.Equal(t, []string{"++", "+-", "-+"}, got.outcomes)
 	require.NotContains(t, got.report, "not reduced")
+}
+
+// buyer buys the seat under a lease if it is free, and then returns "+".
+func buyer(fenced bool) taskFunc {
+	return func(ctx context.Context, _ *World, db *app.Client) string {
+		l, err := lease.TryAcquire(ctx, db, []byte("lease"))
+		if err != nil {
+			return "-"
+		}
+		defer l.Release(ctx)
+		update := db.Update
+		if fenced {
+			update = l.Update
+		}
+		err = db.View(ctx, func(ctx context.Context, s *app.Snapshot) error {
+			_, err := s.Get(ctx, []byte("seat"))
+			return err
+		})
+		sell := func(_ context.Context, tx *app.Txn) error { return tx.Put([]byte("seat"), []byte("sold")) }
+		if errors.Is(err, app.ErrNotFound) && update(ctx, sell) == nil {
+			return "+"
+		}
+		return "-"
+	}
+}
+
+func TestAllOrdersLetsALeaseExpire(t *testing.T) {
+	all := []sim.Bounds{onlyOrders, {AllOrders: true}}
+	if testing.Short() {
+		all = all[:1]
+	}
+	for _, bounds := range all {
+		requireReaches(t, sim.Config{}, bounds, "++", tasksOf(buyer(false), buyer(false)))
+		found := requireOutcomes(t, sim.Config{}, bounds, tasksOf(buyer(true), buyer(true)), "+-", "-+", "--")
+		require.Contains(t, found.report, "without Thorough, a run had at most one expiry")
+	}
+}
+
+func TestAllOrdersLetsKeysAndRecordsExpire(t *testing.T) {
+	session := func(w *World, db *app.Client) string {
+		w.NoErr(db.Raw().Put(w.Context(), []byte("k"), []byte("v"), app.TTL(time.Minute)))
+		read := func(ctx context.Context, _ *World, db *app.Client) string { return rawValue(ctx, db, "k") }
+		return tasksOf(read, read)(w, db)
+	}
+	for _, bounds := range []sim.Bounds{onlyOrders, {AllOrders: true}} {
+		requireOutcomes(t, rawCluster, bounds, session, "vv", "v.", ".v", "..")
+		requireOutcomes(t, sim.Config{}, bounds, renewsSession(24*time.Hour), "renewed", "expired")
+	}
+	failure := searchFor(t, rawCluster, onlyOrders, func(w *World, db *app.Client) string {
+		require.Equal(w, "vv", session(w, db))
+		return ""
+	}).failure
+	require.Contains(t, failure, "set Bounds.NoExpiries")
+}
+
+// A holder that waits for the end of its lease gets on after the pause.
+func TestAllOrdersResumesAPausedLease(t *testing.T) {
+	leader := func(ctx context.Context, w *World, db *app.Client) (terms string) {
+		w.NoErr(lease.Lead(ctx, db, []byte("lease"), func(ctx context.Context, l *lease.Lease) error {
+			terms += "+"
+			if fencedWrite(ctx, l) != nil {
+				<-ctx.Done()
+			}
+			return ctx.Err()
+		}, lease.TTL(6*time.Second)))
+		return terms + "."
+	}
+	requireOutcomes(t, sim.Config{}, onlyOrders, tasksOf(leader), "+.", "++.")
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// row is a tiny program with its outcomes, which are the same with and without Reduce, or the reason why a method needs
-// no program.
+// row is a tiny program with its outcomes while nothing expires, which are the same with and without Reduce, or the
+// reason why a method needs no program.
 type row struct {
 	reason string
 
@@ -29,7 +29,7 @@ type row struct {
 }
 
 func (r row) check(t *testing.T) {
-	got := withAndWithoutReduce(t, r.cfg, sim.Bounds{}, func(w *World, db *app.Client) string {
+	got := withAndWithoutReduce(t, r.cfg, sim.Bounds{NoExpiries: true}, func(w *World, db *app.Client) string {
 		return r.program(scene{w.Context(), w, db})
 	})
 	require.ElementsMatch(t, strings.Fields(r.outcomes), got.outcomes)

@@ -23,8 +23,11 @@ type heldLease struct {
 }
 
 func (p pacer) OnLease(ctx context.Context, expires func() ports.Timestamp, margin time.Duration) func() {
+	p.w.search.triggers |= onExpiring
 	if !p.w.mode.thorough {
 		p.w.search.limits.add(limitLeases)
+	}
+	if !p.w.mode.pauses() {
 		return func() {}
 	}
 	l := &heldLease{s: p.s, holder: p.w.sched.caller(), ctx: ctx, expires: expires, margin: margin}
@@ -33,7 +36,7 @@ func (p pacer) OnLease(ctx context.Context, expires func() ports.Timestamp, marg
 }
 
 func (p pacer) OnLeaseWait() {
-	if a := p.operator(); a != nil && p.w.mode.thorough {
+	if a := p.operator(); a != nil && p.w.mode.pauses() {
 		a.pace.rounds.awaitsLease = true
 	}
 }
@@ -56,12 +59,13 @@ func (l *heldLease) awaitResumption() {
 
 func (l *heldLease) paused() bool { return l.resumed != nil && l.ctx.Err() == nil }
 
-// timesLeft returns the times until the lease's record expires without renewals, and until its holder gives up.
+// timesLeft returns the times until the lease's record expires without renewals, and in a thorough search also
+// until its holder gives up.
 func (l *heldLease) timesLeft() []time.Duration {
 	switch left, ended := l.s.timeUntil(l.expires()), l.ctx.Err() != nil; {
 	case left <= 0, ended && !l.holder.killed() && !l.wasPaused:
 		return nil
-	case ended, left <= l.margin:
+	case ended, left <= l.margin, !l.s.w.mode.thorough:
 		return []time.Duration{left}
 	default:
 		return []time.Duration{left, left - l.margin}

@@ -88,7 +88,8 @@ func (s *stepper) pauseMoves() (moves []func()) {
 // offersLongestJump reports whether the run may have another longest jump. A run in which a task was held while another
 // retried has none, since it is tried in the run without those retries.
 func (s *stepper) offersLongestJump() bool {
-	return !s.w.mode.omitsLongestJump && !s.pauses.idle && !s.pauses.retried && s.hasLongestJumpLeft()
+	m := &s.w.mode
+	return m.thorough && !m.omitsLongestJump && !s.pauses.idle && !s.pauses.retried && s.hasLongestJumpLeft()
 }
 
 // hasLongestJumpLeft reports whether the bounds allow one. Without Expiries a run has only one, since it can follow any
@@ -133,8 +134,9 @@ func (s *stepper) timeUntil(ts ports.Timestamp) time.Duration {
 	return time.Duration(ts.Physical()-s.w.faults.network.PD.Physical()+1) * time.Millisecond
 }
 
-// expiries returns the future ends of the records, of the raw keys' TTLs and of the calls' deadlines, in ascending
-// order. It omits the deadlines of a task that only repeats itself, which could miss one after the other for ever.
+// expiries returns the future ends of the records, of the raw keys' TTLs and, in a thorough search, of the calls'
+// deadlines, in ascending order. It omits the deadlines of a task that only repeats itself, which could miss one after
+// the other for ever.
 func (s *stepper) expiries() (ends []expiry) {
 	now, reach := s.w.sched.now(), s.reach()
 	ends = s.recordEnds()
@@ -147,7 +149,7 @@ func (s *stepper) expiries() (ends []expiry) {
 		add(s.state.ttlLeft(expires), timerID{key: string(key), end: int64(expires)})
 	})
 	for _, a := range s.members {
-		if !s.isMember(a) || a.killed() {
+		if !s.w.mode.thorough || !s.isMember(a) || a.killed() {
 			continue
 		}
 		if a.pace.rounds.awaitsLease && !a.pace.deadline.IsZero() {

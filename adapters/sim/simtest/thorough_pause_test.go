@@ -169,7 +169,8 @@ func TestThoroughPausesALeaderWithItsRenewals(t *testing.T) {
 	})
 	requireOutcomes(t, sim.Config{}, oneExpiry, test, "expired false, noticed false", "expired false, noticed true",
 		"expired true, noticed false", "expired true, noticed true")
-	plain := searchFor(t, sim.Config{}, onlyOrders, test)
+	requireOutcomes(t, sim.Config{}, onlyOrders, test, "expired false, noticed false", "expired true, noticed false")
+	plain := searchFor(t, sim.Config{}, sim.Bounds{AllOrders: true, Reduce: true, NoExpiries: true}, test)
 	require.Equal(t, []string{"expired false, noticed false"}, plain.outcomes)
 	require.Contains(t, plain.failure, "no task could be reordered")
 	require.Regexp(t, "without Bounds.Thorough.*no lease has expired", plain.report)

@@ -29,8 +29,14 @@ func (p pacer) OnRecordExpiry(at int64) {
 	r.set[at] = true
 }
 
-// recordEnds returns the future expiries of records, in ascending order. It fails the run at one that is out of reach,
-// since the search would otherwise pass without having tried it.
+func (r *recordExpiries) any() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.set) > 0
+}
+
+// recordEnds returns the future expiries of records, in ascending order. It fails a thorough run at one that is out of
+// reach, since the search would otherwise pass without having tried it.
 func (s *stepper) recordEnds() (ends []expiry) {
 	r := s.records
 	r.mu.Lock()
@@ -42,6 +48,8 @@ func (s *stepper) recordEnds() (ends []expiry) {
 		case left <= 0:
 		case left <= longestLifetime:
 			ends = append(ends, expiry{s.w.sched.now().Add(left + time.Millisecond), timerID{end: at}})
+		case !s.w.mode.thorough:
+			s.w.search.limits.add(limitJump)
 		case !r.tooFar:
 			r.tooFar = true
 			s.w.fail("check", "a record of a table expires in more than %d days, which no pause of Bounds.Thorough reaches; "+

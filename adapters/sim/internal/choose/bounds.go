@@ -16,7 +16,8 @@ type Bounds struct {
 	Reorderings int
 	// AllOrders tries every order of the tasks' steps: calls of the client, and the commit of Update. It replaces
 	// Reorderings, and also tries every choice at [SiteWorkload]. Depth and Most apply to neither. A search whose runs
-	// have too many steps fails as incomplete.
+	// have too many steps fails as incomplete. If the test has a lease, a raw key with a TTL or a record that expires,
+	// AllOrders also tries one pause in each run, which lasts until one of them has expired.
 	AllOrders bool
 	// Reduce skips equivalent orders; the tasks must affect each other only through the cluster. It needs AllOrders or
 	// Thorough.
@@ -31,6 +32,9 @@ type Bounds struct {
 	// Expiries is how often in a run Thorough may pause tasks until something has expired; 0 means no limit. Set it if a
 	// task starts over after an expiry, because the search would otherwise never end.
 	Expiries int
+	// NoExpiries rules out the pause of AllOrders, for a test that assumes that its leases, keys and records outlast it.
+	// The search then misses every bug that needs an expiry.
+	NoExpiries bool
 }
 
 // budget names the bound that limits the nonzero choices at a site.
