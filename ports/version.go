@@ -59,7 +59,7 @@ func features() [16]feature {
 		{ // src/storage/txn/commands/mod.rs: a store without the feature panics
 			since: next, patch: version{8, 5, 6}, text: "shared locks", flag: FeatureSharedLocks,
 		},
-		{since: next, patch: version{8, 5, 6}, text: "commit timestamps of reads"},
+		{since: next, patch: version{8, 5, 6}, text: "commit timestamps of reads", flag: FeatureReadCommitTS},
 		{ // components/cdc/src/delegate.rs: push_lock panics (tikv/tikv#18498)
 			since: next, patch: version{8, 5, 4}, text: "watches", flag: FeatureWatches,
 		},

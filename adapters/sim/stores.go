@@ -5,7 +5,8 @@ import "github.com/tikvx/tikvx/ports"
 // SetStoreVersion sets the version that a store reports to PD, such as "8.5.5". Between [World.Crash] and
 // [World.Restart] this simulates a change of the store's binary. A request for a shared lock that reaches a store with
 // a version below 8.5.6 is a [Violation]. So is a prewrite that would crash the change feed of a version below 8.5.4.
-// In all other respects [Config.TiKV85] determines the store's behaviour.
+// A store below 8.5.6 returns no commit timestamps with values. In all other respects [Config.TiKV85] determines the
+// store's behaviour.
 func (w *World) SetStoreVersion(id ports.StoreID, version string) {
 	w.store(id).Version = version
 	w.pd.Learn()

@@ -85,6 +85,22 @@ func TestSharedLockOnOlderPatchIsViolation(t *testing.T) {
 	require.Equal(t, []string{"TiKV 8.5.5 is too old for shared locks"}, reasons)
 }
 
+func TestOlderPatchReturnsNoCommitTimestamps(t *testing.T) {
+	s := newHarness(t, Config{Chooser: Boring{}, TiKV85: true, Stores: 1})
+	keys := [][]byte{[]byte("k")}
+	put := []ports.Mutation{{Kind: ports.KindPut, Key: keys[0], Value: keys[0]}}
+	s.await(s.send(&ports.PrewriteRequest{Mutations: put, Primary: keys[0], StartTS: 10}))
+	s.await(s.send(&ports.CommitRequest{Keys: keys, StartTS: 10, CommitTS: 18}))
+	for version, want := range map[string]ports.Timestamp{"8.5.5": 0, "8.5.6": 18, "": 18} {
+		s.w.SetStoreVersion(1, version)
+		one := s.await(s.send(&ports.GetRequest{Key: keys[0], TS: 20, NeedCommitTS: true})).Reply.(*ports.GetReply)
+		require.Equal(t, keys[0], one.Value, version)
+		require.Equal(t, want, one.CommitTS, version)
+		many := s.await(s.send(&ports.BatchGetRequest{Keys: keys, TS: 20, NeedCommitTS: true})).Reply
+		require.Equal(t, want, many.(*ports.BatchGetReply).Pairs[0].CommitTS, version)
+	}
+}
+
 // A lock keeps the last change that it found when it was created.
 func TestLockKeepsItsLastChange(t *testing.T) {
 	onBothVersions(t, func(s *harness, _ bool) {
