@@ -22,8 +22,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          # The linters need a newer Go than the library: see tests/tools/lint/tools/go.mod.
-          go-version: "1.26"
+          go-version: "1.27"
           check-latest: true
           cache-dependency-path: "**/go.sum"
       - run: .ci/run

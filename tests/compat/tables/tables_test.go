@@ -21,7 +21,7 @@ import (
 
 const module = `module user
 
-go 1.25
+go 1.27
 
 require (
 	github.com/olekukonko/tablewriter v1.1.2
