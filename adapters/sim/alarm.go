@@ -15,35 +15,18 @@ type alarm interface {
 // time does not advance while a goroutine is blocked outside the Go runtime.
 type timerAlarm struct {
 	timer *time.Timer
-	// due holds a value if the alarm was set to a time that has already come.
-	due  chan struct{}
-	quit chan struct{}
+	quit  chan struct{}
 }
 
 func newTimerAlarm() *timerAlarm {
-	return &timerAlarm{timer: time.NewTimer(0), due: make(chan struct{}, 1), quit: make(chan struct{})}
+	return &timerAlarm{timer: time.NewTimer(0), quit: make(chan struct{})}
 }
 
-// set never resets the timer to zero. In a bubble of Go 1.25, doing so while another goroutine waits for the timer can
-// leave a lock of the runtime held, so that the next Reset hangs (go.dev/issue/76052).
-func (a *timerAlarm) set(d time.Duration) {
-	select {
-	case <-a.due:
-	default:
-	}
-	if d > 0 {
-		a.timer.Reset(d)
-		return
-	}
-	a.timer.Stop()
-	a.due <- struct{}{}
-}
+func (a *timerAlarm) set(d time.Duration) { a.timer.Reset(d) }
 
 func (a *timerAlarm) wait() bool {
 	select {
 	case <-a.timer.C:
-		return true
-	case <-a.due:
 		return true
 	case <-a.quit:
 		return false

@@ -8,8 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The second setting finds a timer that has fired, and a goroutine that has not yet left its select. On Go 1.25 the
-// third one would hang if the alarm passed these settings to the timer.
+// The second setting finds a timer that has fired, and a goroutine that has not yet left its select.
 func TestTimerAlarmIsSetToNowRepeatedly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for range 100 {

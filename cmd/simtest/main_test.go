@@ -24,7 +24,7 @@ func installed(t *testing.T) toolchain {
 func TestEditsMatchTheInstalledGoAndKeepItsLines(t *testing.T) {
 	tc := installed(t)
 	src := os.DirFS(filepath.Join(tc.GOROOT, "src"))
-	files, err := derive(src, tc.minor())
+	files, err := derive(src)
 	require.NoError(t, err)
 	for name, text := range files {
 		_, err := parser.ParseFile(token.NewFileSet(), name, text, parser.SkipObjectResolution)
@@ -50,18 +50,18 @@ func TestEditMustMatchAllItsSites(t *testing.T) {
 
 func TestUnknownVersionOfGoIsRejected(t *testing.T) {
 	for version, known := range map[string]bool{
-		"go1.25.12": true, "go1.26.0": true, "go1.27.99": true, "go1.27rc1": true, "go1.26.8-X:jsonv2": true,
-		"go1.25.12 X:nodwarf5": true, "go1.26.2 (Red Hat 1.26.2-1.el9)": true, "go1.27-devel_0a1b2c3 Mon May 4": true,
-		"devel go1.25-0a1b2c3 Mon May 5": true, "go1.26.1-go1.30": true,
-		"go1.24.9": false, "go1.28.0": false, "go1.28rc1": false, "go1.28-devel_0a1b2c3": false, "go1.250": false,
-		"go2.26.0": false, "devel +0a1b2c3": false, "": false,
+		"go1.27.0": true, "go1.27.99": true, "go1.27rc1": true, "go1.27.8-X:jsonv2": true,
+		"go1.27.12 X:nodwarf5": true, "go1.27.2 (Red Hat 1.27.2-1.el9)": true, "go1.27-devel_0a1b2c3 Mon May 4": true,
+		"devel go1.27-0a1b2c3 Mon May 5": true, "go1.27.1-go1.30": true,
+		"go1.26.9": false, "go1.28.0": false, "go1.28rc1": false, "go1.28-devel_0a1b2c3": false, "go1.270": false,
+		"go2.27.0": false, "devel +0a1b2c3": false, "": false,
 	} {
 		tc := toolchain{GOVERSION: version}
 		t.Setenv(anyGo, "0")
 		if err := tc.checkVersion(); known {
 			require.NoError(t, err)
 		} else {
-			require.ErrorContains(t, err, "Go 1.25 to 1.27", version)
+			require.ErrorContains(t, err, "Go 1.27", version)
 			require.ErrorContains(t, err, "SIMTEST_ANY_GO=1")
 		}
 		t.Setenv(anyGo, "1")
@@ -129,7 +129,7 @@ func TestCacheRewritesOnlyDamagedFiles(t *testing.T) {
 
 func TestCoverageMustLeaveOutTheOverlay(t *testing.T) {
 	tc, c := installed(t), cache(t.TempDir())
-	files, err := derive(os.DirFS(filepath.Join(tc.GOROOT, "src")), tc.minor())
+	files, err := derive(os.DirFS(filepath.Join(tc.GOROOT, "src")))
 	require.NoError(t, err)
 	for args, rejected := range map[string]bool{
 		"-coverpkg=all": true, "--coverpkg std": true, "-coverpkg=./...,...": true, "-coverpkg=context/...": true,

@@ -2,10 +2,8 @@ package simtest
 
 import (
 	"context"
-	"go/version"
 	"os"
 	"os/exec"
-	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -88,32 +86,15 @@ func TestPanicOfAGoroutineNamesTheSeed(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			out := outputOfFailure(t, func() { Check(t, sim.Config{}, inSeed2(start)) })
 			require.Contains(t, out, "panic: ouch")
-			if version.Compare(runtime.Version(), "go1.26") >= 0 {
-				require.Regexp(t, `goroutine .*-sim.seed=0x2.*`+t.Name()+`/two-phase`, out)
-			}
+			require.Regexp(t, `goroutine .*-sim.seed=0x2.*`+t.Name()+`/two-phase`, out)
 		})
 	}
 }
 
 func TestLabelsAreRemovedFromStacks(t *testing.T) {
 	const header, frames = "goroutine 7 [sleep, synctest bubble 1", ":\nf({0x1})\n"
-	for _, end := range []string{`]`, ` labels:{"task": "a] {b}"}]`, `] {task: "a]"}`} {
+	for _, end := range []string{`]`, `] {task: "a] {b}"}`} {
 		require.Equal(t, header+"]"+frames, withoutLabels(header+end+frames))
-	}
-}
-
-func TestLabelsAreShownOnlyDuringTheirTests(t *testing.T) {
-	for before, during := range map[string]string{
-		"": "tracebacklabels=1", "a=1": "a=1,tracebacklabels=1",
-		"tracebacklabels=0": "tracebacklabels=0", "tracebacklabels=1": "tracebacklabels=1",
-	} {
-		t.Setenv("GODEBUG", before)
-		t.Run("outer", func(t *testing.T) {
-			Try(t, sim.Config{}, 0, func(*World, *app.Client) {})
-			t.Run("inner", showLabels)
-			require.Equal(t, during, os.Getenv("GODEBUG"))
-		})
-		require.Equal(t, before, os.Getenv("GODEBUG"))
 	}
 }
 

@@ -9,8 +9,7 @@ import (
 // httpServers has the functions that recover from the panic of an HTTP handler, each in a function literal.
 var httpServers = [...]string{
 	"net/http.(*conn).serve.",
-	"net/http.(*http2serverConn).runHandler.",           // up to Go 1.26
-	"net/http/internal/http2.(*serverConn).runHandler.", // from Go 1.27
+	"net/http/internal/http2.(*serverConn).runHandler.",
 	"golang.org/x/net/http2.(*serverConn).runHandler.",
 }
 
