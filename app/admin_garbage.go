@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tikvx/tikvx/app/internal/lifetime"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -37,8 +38,8 @@ func (a *Admin) EstimateGarbage(ctx context.Context, r KeyRange, keep time.Durat
 	if err := a.checkTxnCall(ctx, op); err != nil {
 		return g, err
 	}
-	if keep < 0 {
-		return g, misuse(op, "keep", "must not be negative")
+	if problem := lifetime.Problem(keep); problem != "" {
+		return g, misuse(op, "keep", problem)
 	}
 	if err := checkParallel(op, a.parallel); err != nil {
 		return g, err

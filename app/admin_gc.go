@@ -7,6 +7,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/tikvx/tikvx/app/internal/lifetime"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/internal/retrylog"
 	"github.com/tikvx/tikvx/ports"
@@ -269,6 +270,8 @@ func (a *Admin) setBarrier(ctx context.Context, op string, kind ports.AdminKind,
 		return misuse(op, "name", "not UTF-8")
 	case b.TTL <= 0:
 		return misuse(op, "TTL", "must be positive")
+	case lifetime.Problem(b.TTL) != "":
+		return misuse(op, "TTL", lifetime.Problem(b.TTL))
 	case !b.TS.Readable() || b.TS == ports.MaxTimestamp:
 		return misuse(op, "timestamp", invalidTimestampText)
 	}

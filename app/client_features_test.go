@@ -42,13 +42,15 @@ type rawWrite struct {
 
 func rawWrites(db *Client) []rawWrite {
 	plain, atomic := db.Raw(Unordered()), db.Raw()
-	one, withTTL := []KV{{Key: b("a")}}, []KV{{Key: b("a"), TTL: 1}}
+	one, withTTL := []KV{{Key: b("a")}}, []KV{{Key: b("a"), TTL: time.Second}}
 	const swaps = ports.FeatureRawAtomic
 	return []rawWrite{
 		{"put", 0, func(ctx context.Context) error { return plain.Put(ctx, b("a"), nil) }},
 		{"delete", 0, func(ctx context.Context) error { return plain.Delete(ctx, b("a")) }},
 		{"batch", 0, func(ctx context.Context) error { return plain.BatchPut(ctx, one) }},
-		{"TTL", ports.FeatureRawLife, func(ctx context.Context) error { return plain.Put(ctx, b("a"), nil, TTL(1)) }},
+		{"TTL", ports.FeatureRawLife, func(ctx context.Context) error {
+			return plain.Put(ctx, b("a"), nil, TTL(time.Second))
+		}},
 		{"TTLs", ports.FeatureRawLives, func(ctx context.Context) error { return plain.BatchPut(ctx, withTTL) }},
 		{"atomic put", 0, func(ctx context.Context) error { return atomic.Put(ctx, b("a"), nil) }},
 		{"atomic delete", 0, func(ctx context.Context) error { return atomic.Delete(ctx, b("a")) }},
@@ -57,7 +59,7 @@ func rawWrites(db *Client) []rawWrite {
 			return atomic.BatchDelete(ctx, keys("a"))
 		}},
 		{"TTL of a swap", swaps | ports.FeatureRawLife, func(ctx context.Context) error {
-			_, err := atomic.PutIfAbsent(ctx, b("a"), nil, TTL(1))
+			_, err := atomic.PutIfAbsent(ctx, b("a"), nil, TTL(time.Second))
 			return err
 		}},
 		{"compare and delete", swaps | ports.FeatureRawCompareAndDelete, func(ctx context.Context) error {

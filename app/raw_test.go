@@ -39,7 +39,7 @@ func TestRawTTLIsRoundedUpToSeconds(t *testing.T) {
 		_, err := raw.TTL(t.Context(), b("a"))
 		require.Equal(t, error(ErrNotFound), err)
 		for ttl, want := range map[time.Duration]time.Duration{
-			0: 0, time.Nanosecond: time.Second, time.Second: time.Second, 1500 * time.Millisecond: 2 * time.Second,
+			0: 0, 2 * time.Millisecond: time.Second, time.Second: time.Second, 1500 * time.Millisecond: 2 * time.Second,
 			math.MaxInt64: math.MaxInt64,
 		} {
 			require.NoError(t, raw.Put(t.Context(), b("a"), b("1"), TTL(time.Hour), TTL(ttl)))

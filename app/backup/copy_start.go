@@ -53,8 +53,6 @@ func (r *runner) checkCopy(ctx context.Context, f *folder) error {
 		return nil
 	case o.Store == nil:
 		return callerr.Misuse("backup", "Copy.Store", "must not be nil")
-	case o.Keep < 0:
-		return callerr.Misuse("backup", "Copy.Keep", "must not be negative")
 	case o.Encrypt == nil && len(o.Recipients) > 0:
 		return callerr.Misuse("backup", "Copy.Encrypt", "must be set if there are recipients")
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/internal/callerr"
+	"github.com/tikvx/tikvx/app/internal/lifetime"
 	"github.com/tikvx/tikvx/app/internal/rangeread"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -147,8 +148,12 @@ func (o Options) withDefaults() (Options, error) {
 		return o, callerr.Misuse(op, "Every", "must not be negative")
 	case o.DumpEvery < 0:
 		return o, callerr.Misuse(op, "DumpEvery", "must not be negative")
-	case o.Keep < 0:
-		return o, callerr.Misuse(op, "Keep", "must not be negative")
+	case lifetime.Problem(o.Keep) != "":
+		return o, callerr.Misuse(op, "Keep", lifetime.Problem(o.Keep))
+	case o.Copy != nil && lifetime.Problem(o.Copy.Keep) != "":
+		return o, callerr.Misuse(op, "Copy.Keep", lifetime.Problem(o.Copy.Keep))
+	case lifetime.Problem(o.MaxLag) != "":
+		return o, callerr.Misuse(op, "MaxLag", lifetime.Problem(o.MaxLag))
 	case o.Buffer != 0 && o.Buffer < 1<<20:
 		return o, callerr.Misuse(op, "Buffer", "must be at least 1 MiB")
 	case o.Parallel < 0 || o.Parallel > rangeread.MaxReaders:

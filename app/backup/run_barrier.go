@@ -141,6 +141,7 @@ func (b *barrier) move(ctx context.Context, ts ports.Timestamp) error {
 	if ttl <= 0 {
 		ts, ttl = now, b.maxLag
 	}
+	ttl = max(ttl, time.Second) // PD rounds up to seconds, and a small remainder would look like a bare number
 	b.lowest, b.highest = min(b.lowest, ts), max(b.highest, ts)
 	if err := b.db.Admin().SetBarrier(ctx, app.Barrier{Name: b.name, TS: ts, TTL: ttl}); err != nil {
 		return err

@@ -134,3 +134,17 @@ func TestOnlyAGivenMaxLagGivesUpWhatTheBarrierHolds(t *testing.T) {
 		})
 	}
 }
+
+// The barrier's TTL is a difference, which can be as small and as fractional as a bare number.
+func TestBarrierMovesJustBeforeMaxLag(t *testing.T) {
+	simulate(t, sim.Config{}, func(w *world) {
+		position, err := w.db.Timestamp(w.Context())
+		w.NoErr(err)
+		b := barrier{
+			db: w.db, name: "late", maxLag: 10*time.Second + time.Microsecond, turn: make(chan struct{}, 1),
+			checkFolder: func() error { return nil },
+		}
+		time.Sleep(10*time.Second - 50*time.Millisecond)
+		w.NoErr(b.move(w.Context(), position))
+	})
+}

@@ -170,3 +170,13 @@ func TestExistingPairsThatOutlastMaxLagWarnAndNameIt(t *testing.T) {
 		require.ErrorContains(s, err, "its existing pairs and downtime took longer than MaxLag (15m0s)")
 	})
 }
+
+// The barrier's TTL is a difference, which can be as small and as fractional as a bare number.
+func TestBarrierIsSetJustBeforeMaxLag(t *testing.T) {
+	simulate(t, sim.Config{}, func(s *service) {
+		s.opts.MaxLag = 10*time.Second + time.Microsecond
+		s.opts.After = s.snapshot().TS()
+		time.Sleep(11*time.Second - 50*time.Millisecond)
+		s.NoErr(s.runFor(time.Second))
+	})
+}

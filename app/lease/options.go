@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/app/internal/callerr"
+	"github.com/tikvx/tikvx/app/internal/lifetime"
 )
 
 const (
@@ -54,6 +55,8 @@ func settingsOf(op string, opts []Option) (settings, error) {
 		}
 	}
 	switch {
+	case s.ttl > 0 && lifetime.Problem(s.ttl) != "":
+		return s, callerr.Misuse(op, "TTL", lifetime.Problem(s.ttl))
 	case s.ttl < minTTL:
 		return s, callerr.Misuse(op, "TTL", "must be at least 6 s")
 	case len(s.value) > maxValueSize:

@@ -122,10 +122,7 @@ func TestPagesAreRightAboutRawResultsAndArguments(t *testing.T) {
 		require.Len(w, pairs, 2)
 		require.Equal(w, "a", string(pairs[0].Key))
 
-		w.NoErr(raw.Put(ctx, key, nil, tikvx.TTL(3600)))
-		time.Sleep(2 * time.Second)
-		_, err = raw.Get(ctx, key)
-		require.ErrorIs(w, err, tikvx.ErrNotFound)
+		require.ErrorIs(w, raw.Put(ctx, key, nil, tikvx.TTL(3600)), tikvx.ErrMisuse)
 
 		for _, empty := range []tikvx.ScanOption{tikvx.Limit(0), tikvx.Range([]byte("b"), []byte("a"))} {
 			it := raw.Iterator(ctx, empty)

@@ -134,7 +134,7 @@ func TestGCSeesGlobalBarriersAndTiDB(t *testing.T) {
 	state, err := db.Admin().GCState(ctx)
 	require.NoError(t, err)
 	require.Len(t, state.Barriers, 2)
-	plan, err := db.Admin().GC(ctx, time.Nanosecond, tikvx.DryRun())
+	plan, err := db.Admin().GC(ctx, time.Millisecond, tikvx.DryRun())
 	require.NoError(t, err)
 	require.LessOrEqual(t, plan.SafePoint, now)
 
