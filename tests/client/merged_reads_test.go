@@ -135,6 +135,50 @@ func TestMergedReadsTakeOverFromOverloadControl(t *testing.T) {
 	})
 }
 
+// The store serves twice its capacity through batches, and pauses. Its queue must drain afterwards, also if the gets
+// are spread over regions, or have short deadlines.
+func TestMergedReadsRecoverFromAPause(t *testing.T) {
+	oneRegion := func(ctx context.Context, db *tikvx.Client, n int) error { return loadGet(ctx, db, n*loadRegions) }
+	for _, x := range []struct {
+		name           string
+		call           loadCall
+		pause, timeout time.Duration
+	}{
+		{"one region", oneRegion, 500 * time.Millisecond, time.Minute},
+		{"ten regions", loadGet, 500 * time.Millisecond, time.Minute},
+		{"short deadlines", oneRegion, 150 * time.Millisecond, 500 * time.Millisecond},
+	}[:sized(3, 1)] {
+		s := newLoadedStore(t, sim.Config{Reads: sim.Capacity{PerSecond: 400}})
+		l := s.load(s.clients("c", 1), x.call).offer(200, 0, 0.5).offer(800, 0.5, 7)
+		l.timeout = x.timeout
+		s.w.After(atSecond(1.5), func() { s.w.Hang(1) })
+		s.w.After(atSecond(1.5).Add(x.pause), func() { s.w.Resume(1) })
+		s.finish()
+		require.Zero(t, l.failures(0), x.name)
+		for _, r := range l.results {
+			if r.start > atSecond(6) {
+				require.Less(t, r.end.Sub(r.start), 400*time.Millisecond, x.name)
+			}
+		}
+	}
+}
+
+// At four times its capacity, batches cannot serve all calls either. The store must soon get a window, and then serve
+// nearly as many calls as full batches can, which is 2.9 times its capacity.
+func TestMergedReadsKeepTheirGainInALastingOverload(t *testing.T) {
+	for _, timeout := range []time.Duration{time.Second, 2 * time.Second}[:sized(2, 1)] {
+		s := newLoadedStore(t, sim.Config{Reads: capacityOf(200, 700*time.Millisecond)})
+		get := func(ctx context.Context, db *tikvx.Client, n int) error { return loadGet(ctx, db, n*loadRegions) }
+		end := 8 * timeout.Seconds()
+		l := s.load(s.clients("c", 1), get).offer(100, 0, 1).offer(800, 1, end)
+		l.timeout = timeout
+		s.finish()
+		t.Logf("goodput %.2f, at the end %.2f", l.goodput(1, end)/200, l.goodput(end-2, end)/200)
+		require.Greater(t, l.goodput(1, end)/200, 2.2, "%v", timeout)
+		require.Greater(t, l.goodput(end-2, end)/200, 2.7, "%v", timeout)
+	}
+}
+
 func TestMergedReadsSpareADistantStore(t *testing.T) {
 	runMerged(t, sim.Config{Stores: 1}, 1, func(w *simtest.World, db *tikvx.Client, seen *getTraffic) {
 		w.Intercept(ports.VerbNone, func(x *sim.Exchange) { x.Delay(20 * time.Millisecond) })
