@@ -124,7 +124,7 @@ func statusVia(s *sm.Store, hasProxy bool) storeStatus {
 }
 
 // pick chooses a peer and makes the call Ready. It may first have to wait for the store's address, a backoff,
-// admission, tokens or a slot.
+// admission, tokens, a leader check or a slot.
 func (c *Call) pick(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	i, unreached := c.choose(env, now)
 	c.reportDormantStores(env, i, out)
@@ -162,6 +162,10 @@ func (c *Call) pick(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	}
 	if c.needsTokens(env) {
 		c.acquireTokens(env, out)
+		return
+	}
+	if c.needsLeaderCheck(now) {
+		c.awaitLeaderCheck(env, now, out)
 		return
 	}
 	if c.needsSlot(env) {

@@ -54,6 +54,7 @@ type RegionTable struct {
 	breaker   breaker
 	preload   preload
 	budgets   reloadBudgets
+	checks    pendingChecks
 	// aheadGen is the generation of the read-ahead query in flight, or 0.
 	aheadGen uint32
 }
@@ -83,6 +84,7 @@ func (t *RegionTable) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		t.onTimer(env, ev, out)
 	case ports.EventSweep:
 		t.onSweep(env, ev)
+		t.checks.prune(ev.Now)
 	case ports.EventStart, ports.EventReply, ports.EventLost, ports.EventUnsent, ports.EventTimestamp,
 		ports.EventProbed, ports.EventCancel, ports.EventTell:
 	}
@@ -116,7 +118,7 @@ func (t *RegionTable) Learns(_ *sm.Env, _ ports.Instant, fact *ports.Fact) bool 
 		ports.FactTxn, ports.FactTimestamp, ports.FactStoreScore, ports.FactLocksLeft:
 	case ports.FactValue:
 		switch fact.Value.(type) {
-		case *replicaMissed, *bucketsChanged:
+		case *replicaMissed, *bucketsChanged, *leaderChanged, *leaderChecked:
 			return true
 		}
 	}
@@ -126,7 +128,7 @@ func (t *RegionTable) Learns(_ *sm.Env, _ ports.Instant, fact *ports.Fact) bool 
 // Answers implements [sm.Table].
 func (t *RegionTable) Answers(ask *ports.Ask) bool {
 	return ask.Kind == ports.AskRegion || ask.Kind == ports.AskRegionByEnd || asks[ForgetRegions](ask) ||
-		asks[BucketLookup](ask)
+		asks[BucketLookup](ask) || asks[checkRequest](ask)
 }
 
 // Publish implements [sm.Table].
@@ -152,6 +154,10 @@ func (t *RegionTable) onAsk(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	}
 	if want, ok := ask.Value.(*BucketLookup); ok {
 		t.onBucketLookup(env, ev, want, out)
+		return
+	}
+	if check, ok := ask.Value.(*checkRequest); ok {
+		t.checks.request(ev.Now, check.region, ask, out)
 		return
 	}
 	if t.canServe(ask, ev.Now) {
@@ -204,7 +210,7 @@ func (t *RegionTable) onLearn(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	}
 	switch f.Kind {
 	case ports.FactLeader:
-		t.onLeader(env, f)
+		t.onLeader(env, ev.Now, f)
 	case ports.FactEpoch:
 		t.onEpoch(env, ev.Now, f, out)
 		for i := range f.Regions {
@@ -220,11 +226,17 @@ func (t *RegionTable) onLearn(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	case ports.FactStoreFailed, ports.FactStoreMismatch, ports.FactStoreBusy,
 		ports.FactTxn, ports.FactTimestamp, ports.FactStoreScore, ports.FactLocksLeft:
 	case ports.FactValue:
-		if changed, ok := f.Value.(*bucketsChanged); ok {
-			t.onBucketsChanged(f, changed)
-			return
+		switch value := f.Value.(type) {
+		case *bucketsChanged:
+			t.onBucketsChanged(f, value)
+		case *leaderChanged:
+			t.markNewLeader(f, ev.Now.Add(newLeaderTime))
+		case *leaderChecked:
+			t.markNewLeader(f, 0)
+			t.checks.finish(f.Region.ID, out)
+		default:
+			t.onReplicaMissed(env, ev.Now, f, out)
 		}
-		t.onReplicaMissed(env, ev.Now, f, out)
 	}
 }
 
@@ -243,14 +255,14 @@ func (t *RegionTable) entry(f *ports.Fact) (position, *sm.Region) {
 
 // onLeader records a region's leader together with its store's current fail epoch, so that earlier failures of the
 // store no longer count against the leader.
-func (t *RegionTable) onLeader(env *sm.Env, f *ports.Fact) {
+func (t *RegionTable) onLeader(env *sm.Env, now ports.Instant, f *ports.Fact) {
 	at, old := t.entry(f)
 	if old == nil {
 		return
 	}
 	leading := peerIndex(old.Peers, f.Peer.ID)
 	if leading < 0 {
-		t.onNewLeader(env, at, old, f.Peer)
+		t.onNewLeader(env, now, at, old, f.Peer)
 		return
 	}
 	epoch := storeEpoch(env, old.Peers[leading].Store)
@@ -258,19 +270,19 @@ func (t *RegionTable) onLeader(env *sm.Env, f *ports.Fact) {
 		return
 	}
 	r := *old
-	setLeader(env, &r, leading)
+	setLeader(env, now, &r, leading)
 	t.index.replace(at, &r)
 	t.changed = true
 }
 
 // onNewLeader adds a leader that has served the region before PD has reported that peer.
-func (t *RegionTable) onNewLeader(env *sm.Env, at position, old *sm.Region, leader ports.Peer) {
+func (t *RegionTable) onNewLeader(env *sm.Env, now ports.Instant, at position, old *sm.Region, leader ports.Peer) {
 	if leader.ID == 0 || leader.Store == 0 || !canLead(&leader) {
 		return
 	}
 	r := *old
 	r.Peers = append(slices.Clone(r.Peers), leader)
-	setLeader(env, &r, len(r.Peers)-1)
+	setLeader(env, now, &r, len(r.Peers)-1)
 	t.index.replace(at, &r)
 	t.changed = true
 }
@@ -292,7 +304,11 @@ func (t *RegionTable) onEpoch(env *sm.Env, now ports.Instant, f *ports.Fact, out
 		if p, ok := r.PeerOn(f.Store); ok {
 			leader = p.ID
 		}
-		t.insert(env, now, r, leader)
+		inserted := &ports.Fact{Region: r.RegionVersion, Key: r.Range.Start}
+		_, cached := t.entry(inserted)
+		if t.insert(env, now, r, leader) && cached == nil {
+			t.markNewLeader(inserted, now.Add(newLeaderTime))
+		}
 	}
 	if !known {
 		t.onUnserved(env, now, f, out)
@@ -328,6 +344,7 @@ func (t *RegionTable) CloneInto(dst *RegionTable) {
 	}
 	dst.lookups, dst.bucketLoads = t.lookups.clone(), cloneBucketLoads(t.bucketLoads)
 	dst.batches, dst.budgets = slices.Clone(t.batches), slices.Clone(t.budgets)
+	dst.checks = t.checks.clone()
 	dst.free = append(free, t.free...)
 	dst.accessBits = append(marks, t.accessBits...)
 }
@@ -367,6 +384,7 @@ func (t *RegionTable) Fingerprint(h *sm.Hash) {
 	t.breaker.fingerprint(h)
 	t.preload.fingerprint(h)
 	t.budgets.fingerprint(h)
+	t.checks.fingerprint(h)
 	h.Gen(t.aheadGen)
 }
 

@@ -20,7 +20,7 @@ func (t *RegionTable) insert(env *sm.Env, now ports.Instant, r *ports.Region, le
 	case old.RegionVersion == r.RegionVersion:
 		// Keep the live entry: the leader information that calls reported for this version is more recent than any region
 		// list.
-		t.adoptPDLeader(env, r)
+		t.adoptPDLeader(env, now, r)
 		t.updateDownPeers(r)
 		t.updatePendingPeers(r)
 		return true

@@ -94,7 +94,10 @@ func unserved(r *sm.Region, i int) bool {
 
 // setLeader makes a peer the entry's leader and clears that peer's failure marks. It keeps the reload rate limit. It
 // does not verify the entry, because a follower returns NotLeader before it checks the epoch.
-func setLeader(env *sm.Env, r *sm.Region, leading int) {
+func setLeader(env *sm.Env, now ports.Instant, r *sm.Region, leading int) {
+	if leading != r.Leading {
+		r.NewLeaderUntil = now.Add(newLeaderTime)
+	}
 	r.Leading, r.FailEpoch = leading, storeEpoch(env, r.Peers[leading].Store)
 	if r.Doubt != nil {
 		d := *r.Doubt
@@ -116,7 +119,7 @@ func allUnserved(r *sm.Region, marks uint64) bool {
 
 // adoptPDLeader switches to the leader that PD reports, but only if the cached leader is marked as unserved. Otherwise
 // the leader that calls found through the region's peers is more recent than PD's.
-func (t *RegionTable) adoptPDLeader(env *sm.Env, reported *ports.Region) {
+func (t *RegionTable) adoptPDLeader(env *sm.Env, now ports.Instant, reported *ports.Region) {
 	at, old := t.entry(&ports.Fact{Region: reported.RegionVersion, Key: reported.Range.Start})
 	if old == nil || !unserved(old, old.Leading) {
 		return
@@ -126,7 +129,7 @@ func (t *RegionTable) adoptPDLeader(env *sm.Env, reported *ports.Region) {
 		return
 	}
 	r := *old
-	setLeader(env, &r, leading)
+	setLeader(env, now, &r, leading)
 	t.index.replace(at, &r)
 	t.changed = true
 }

@@ -302,6 +302,7 @@ func (r *Region) Fingerprint(h *Hash) {
 		h.Uint(uint64(d.Silences))
 	}
 	h.Instant(r.Expiry)
+	h.Instant(r.NewLeaderUntil)
 	h.Uint(uint64(r.Slot))
 	h.Buckets(r.Buckets)
 }

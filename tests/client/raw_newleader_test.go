@@ -10,6 +10,7 @@ import (
 
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/mvcc"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -32,9 +33,9 @@ func writeBeside(
 	}
 	for round := range sized(50, 6) {
 		prefix = fmt.Sprintf("%02d", round)
-		c.w.Run(c.w.Now().Add(5*time.Millisecond), func() bool { return false })
+		c.w.Run(c.w.Now().Add(5*time.Millisecond), nil)
 		change(prefix, round)
-		c.w.Run(c.w.Now().Add(time.Millisecond), func() bool { return false })
+		c.w.Run(c.w.Now().Add(time.Millisecond), nil)
 	}
 	stop = true
 	c.await(writers...)
@@ -56,20 +57,133 @@ func putOrDelete(raw *tikvx.Raw) func(context.Context, []byte, int) error {
 	}
 }
 
-func TestRawWritesSucceedBesideSplits(t *testing.T) {
-	t.Parallel()
-	c := newRawCluster(t)
-	require.Zero(t, writeBeside(c, putOrDelete(c.db.Raw()), func(prefix string, _ int) {
-		require.True(t, c.w.Split(b(prefix+"/08")))
-	}))
+// putIfAbsent returns a write that is a swap.
+func putIfAbsent(raw *tikvx.Raw) func(context.Context, []byte, int) error {
+	return func(ctx context.Context, key []byte, _ int) error { return errorOf(raw.PutIfAbsent(ctx, key, key)) }
 }
 
+// forEachAtomicWrite runs a test with puts and deletes, and with swaps, each on new clusters with API v1 and v2. split
+// splits a region at a raw key without the client's knowledge.
+func forEachAtomicWrite(
+	t *testing.T, test func(c *cluster, write func(context.Context, []byte, int) error, split func(string) bool),
+) {
+	for _, writeOf := range []func(*tikvx.Raw) func(context.Context, []byte, int) error{putOrDelete, putIfAbsent} {
+		v1 := newRawCluster(t)
+		test(v1, writeOf(v1.db.Raw()), func(key string) bool { return v1.w.Split(b(key)) })
+		v2 := newClusterWith(t, sim.Config{API: sim.APIV2})
+		db, _ := v2.client("tenant", tikvx.WithKeyspace("DEFAULT"))
+		test(v2, writeOf(db.Raw()), func(key string) bool {
+			return v2.w.Split(mvcc.AppendEncoded(nil, b("r\x00\x00\x00"+key)))
+		})
+	}
+}
+
+func TestRawWritesSucceedBesideSplits(t *testing.T) {
+	t.Parallel()
+	forEachAtomicWrite(t, func(c *cluster, write func(context.Context, []byte, int) error, split func(string) bool) {
+		require.Zero(t, writeBeside(c, write, func(prefix string, _ int) { require.True(t, split(prefix+"/08")) }))
+	})
+}
+
+// moveLeaders transfers the leader of each region to the next store.
+func (c *cluster) moveLeaders() {
+	for i, r := range c.w.Regions() {
+		require.True(c.t, c.w.Transfer(r.ID, c.leader(i)%3+1))
+	}
+}
+
+// Half of the writers learn of the new leader from its predecessor, and the others from the region cache.
+func TestWritesAfterATransferShareOneLeaderCheck(t *testing.T) {
+	t.Parallel()
+	forEachAtomicWrite(t, func(c *cluster, write func(context.Context, []byte, int) error, _ func(string) bool) {
+		c.must(func(ctx context.Context) error { return write(ctx, b("k"), 0) })
+		served := 0
+		c.w.Intercept(ports.VerbRawScan, func(x *sim.Exchange) {
+			require.Zero(t, x.Request.(*ports.RawScanRequest).Limit)
+			x.OnReply(func(r ports.Reply) {
+				if r.Region() == nil {
+					served++
+				}
+			})
+		})
+		c.moveLeaders()
+		var writers []*sim.Task
+		for i := range 16 {
+			writers = append(writers, c.start(func(ctx context.Context) {
+				require.NoError(t, write(ctx, fmt.Append(nil, "k", i), i))
+			}))
+			if i == 7 {
+				c.w.Run(c.w.Now().Add(200*time.Microsecond), nil)
+			}
+		}
+		c.await(writers...)
+		c.must(func(ctx context.Context) error { return write(ctx, b("k"), 0) })
+		require.Equal(t, 1, served)
+	})
+}
+
+// A get has told the region cache of the new leader, and has not been served yet.
+func TestSwapChecksALeaderThatAnotherCallHasFound(t *testing.T) {
+	t.Parallel()
+	c := newRawCluster(t)
+	raw := c.db.Raw()
+	c.must(func(ctx context.Context) error { return errorOf(raw.PutIfAbsent(ctx, b("k"), nil)) })
+	c.moveLeaders()
+	get := c.start(func(ctx context.Context) { require.NoError(t, errorOf(raw.Get(ctx, b("k")))) })
+	c.w.Run(c.w.Now().Add(200*time.Microsecond), nil)
+	c.must(func(ctx context.Context) error { return errorOf(raw.PutIfAbsent(ctx, b("l"), nil)) })
+	c.await(get)
+
+	// A leader is new only for a moment.
+	c.moveLeaders()
+	c.must(func(ctx context.Context) error { return errorOf(raw.Get(ctx, b("k"))) })
+	c.w.Run(c.w.Now().Add(2*time.Second), nil)
+	c.seen = nil
+	c.must(func(ctx context.Context) error { return errorOf(raw.PutIfAbsent(ctx, b("m"), nil)) })
+	require.Len(t, c.seen, 1)
+}
+
+func TestLostLeaderCheckDelaysOtherWritesBriefly(t *testing.T) {
+	t.Parallel()
+	c := newRawCluster(t)
+	put := func(ctx context.Context) error { return c.db.Raw().Put(ctx, b("k"), nil) }
+	c.must(put)
+	checks := 0
+	c.w.Intercept(ports.VerbRawScan, func(x *sim.Exchange) {
+		if checks++; checks == 1 {
+			x.Hold()
+		}
+	})
+	c.moveLeaders()
+	first := c.start(func(ctx context.Context) { require.NoError(t, put(ctx)) })
+	c.awaitCondition(time.Second, func() bool { return checks == 1 }, "no leader check")
+	require.Less(t, c.must(put), 200*time.Millisecond)
+	c.await(first)
+}
+
+// A follower takes a stale snapshot, or fails to, before it checks its leadership.
+func TestWriteLeavesAFollowerThatDoesNotSayNotLeader(t *testing.T) {
+	t.Parallel()
+	c := newRawCluster(t)
+	put := func(ctx context.Context) error { return c.db.Raw().Put(ctx, b("k"), nil) }
+	c.must(put)
+	old, rejected := c.leader(0), 0
+	c.moveLeaders()
+	c.w.Intercept(ports.VerbRawPut, func(x *sim.Exchange) {
+		if x.To.Store == old {
+			rejected++
+			x.AnswerRegionError(ports.RegionFault{Kind: ports.FaultRegionNotInitialized})
+		}
+	})
+	c.must(put)
+	require.Equal(t, 1, rejected)
+}
+
+// A swap, or a write with API v2, fails if it reaches a leader that is stepping down.
 func TestRawWritesSucceedBesideTransfers(t *testing.T) {
 	t.Parallel()
 	c := newRawCluster(t)
-	require.Zero(t, writeBeside(c, putOrDelete(c.db.Raw()), func(string, int) {
-		require.True(t, c.w.Transfer(c.w.Regions()[0].ID, c.leader(0)%3+1))
-	}))
+	require.Zero(t, writeBeside(c, putOrDelete(c.db.Raw()), func(string, int) { c.moveLeaders() }))
 }
 
 // A swap would compare with stale data, and a store with API v2 could give a write an outdated timestamp.

@@ -7,19 +7,18 @@ import (
 
 // A snapshot needs the leader's lease or a read index, unless the request asks for a stale one. Around a change of
 // leader there is neither, and the request fails with StaleCommand before any proposal. That is simulated for raw
-// puts and deletes of API v1.
+// commands only, since the client retries all others.
 
 // needsReadIndex reports whether a request takes a snapshot that only an established leader can give.
 func needsReadIndex(c *network.Call) bool { return !c.Header.StaleRead && takesSnapshot(c.Request) }
 
-// dropsReadIndex reports whether a raw command that its region has admitted fails for want of a snapshot. Raft drops a
-// read index request until the leader has committed an entry of its term (raftstore: store/peer.rs: read_index).
-func (srv *Server) dropsReadIndex(c *network.Call, f *ports.RegionFault) bool {
-	if !c.Verb.Proposes() || c.Verb.Once() || c.Header.API == ports.API2 {
-		return false
-	}
-	r := srv.Regions.Find(c.Header.Region.ID)
-	if srv.Now() >= r.Established || !needsReadIndex(c) {
+// failsAtNewLeader reports whether a raw command that its region has admitted fails because its leader is new. Raft
+// drops a read index request until the leader has committed an entry of its term (raftstore: store/peer.rs:
+// read_index). A stale snapshot from before the election has an outdated term (store/util.rs: check_term).
+func (srv *Server) failsAtNewLeader(h *pendingRequest, f *ports.RegionFault) bool {
+	c := h.call
+	isNew := srv.Now() < srv.Regions.Find(c.Header.Region.ID).Established
+	if !isNew || !takesSnapshot(c.Request) || c.Header.StaleRead && h.term != 0 {
 		return false
 	}
 	*f = ports.RegionFault{Kind: ports.FaultStaleCommand}
