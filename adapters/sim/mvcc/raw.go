@@ -25,7 +25,7 @@ func (v *rawValue) alive(now uint64) bool { return v.expires == 0 || v.expires >
 
 // Raw is a view of an engine's raw data at one time. TTLs use the store's clock, in Unix seconds
 // (components/api_version/src/api_v1ttl.rs, components/engine_traits/src/raw_ttl.rs). Raw implements API v1 with TTL.
-// API v2 also keeps timestamps and writes tombstones, which reads do not show. API v2 has only the default column
+// API v2 also keeps timestamps and writes tombstones, which only GetKeyTTL shows. API v2 has only the default column
 // family, and its requests do not name a column family.
 type Raw struct {
 	engine *Engine
@@ -65,11 +65,31 @@ func (e *Engine) WalkRaw(f func(family int, key, value []byte, expires uint64)) 
 // Outdated returns the number of old versions of raw keys.
 func (e *Engine) Outdated() int { return len(e.supersededAt) }
 
-// collectRaw drops the old versions of raw keys that the safe point has passed (src/server/gc_worker:
+// collectRaw drops the old versions and tombstones of raw keys that the safe point has passed (src/server/gc_worker:
 // rawkv_compaction_filter.rs).
 func (e *Engine) collectRaw(safePoint ports.Timestamp) {
-	i, _ := slices.BinarySearch(e.supersededAt, uint64(safePoint.Physical()/1000))
+	second := uint64(safePoint.Physical() / 1000)
+	i, _ := slices.BinarySearch(e.supersededAt, second)
 	e.supersededAt = e.supersededAt[i:]
+	e.dropTombstones(func(t *entry[uint64]) bool { return t.value < second })
+}
+
+// dropTombstones removes the tombstones for which drop returns true.
+func (e *Engine) dropTombstones(drop func(*entry[uint64]) bool) {
+	for at := (position{}); e.tombstones.at(at) != nil; {
+		if drop(e.tombstones.at(at)) {
+			at = e.tombstones.remove(at)
+		} else {
+			at = e.tombstones.next(at)
+		}
+	}
+}
+
+// dropTombstone removes the tombstone of a key, if it has one.
+func (e *Engine) dropTombstone(key []byte) {
+	if at, found := e.tombstones.seek(key); found {
+		e.tombstones.remove(at)
+	}
 }
 
 // DropExpired removes the keys whose TTL has passed, and returns their number
@@ -119,6 +139,7 @@ func (r Raw) put(family *orderedMap[rawValue], key, value []byte, ttl uint64) {
 	case ttl > 0:
 		v.expires = r.now + ttl
 	}
+	r.engine.dropTombstone(key)
 	if e := family.get(key); e != nil {
 		r.recordSuperseded()
 		family.mutable(e, rawValue.clone).value = v
@@ -139,7 +160,13 @@ func checkRawKeySize(key []byte, atomic bool) string {
 	return fmt.Sprintf("max key size exceeded, size: %d, limit: %d", len(key), maxKeySize)
 }
 
+// remove deletes a key. With API v2 it leaves a tombstone, even if the key did not exist (src/storage/mod.rs:
+// raw_delete_request_to_modify).
 func (r Raw) remove(family *orderedMap[rawValue], key []byte) {
+	if r.versioned {
+		r.engine.dropTombstone(key)
+		r.engine.tombstones.insert(&entry[uint64]{key: slices.Clone(key), value: r.now})
+	}
 	if at, found := family.seek(key); found {
 		r.recordSuperseded()
 		family.remove(at)
@@ -245,6 +272,7 @@ func (r Raw) DeleteRange(req *ports.RawDeleteRangeRequest, x Extent, reply *port
 		reply.Fault = &ports.RegionFault{Kind: ports.FaultOther, Text: "invalid delete range command"}
 		return
 	}
+	r.engine.dropTombstones(func(t *entry[uint64]) bool { return req.Range.Contains(t.key) && x.ContainsRaw(t.key) })
 	at, _ := family.seek(req.Range.Start)
 	for {
 		e := family.at(at)
@@ -260,6 +288,7 @@ func (r Raw) DeleteRange(req *ports.RawDeleteRangeRequest, x Extent, reply *port
 // delete_range; src/server/gc_worker/gc_worker.rs: unsafe_destroy_range).
 func (e *Engine) DeleteCoveredRaw(r ports.KeyRange, x Extent) {
 	covered := Extent{Start: AppendEncoded(nil, r.Start), End: AppendEncoded(nil, r.End), EncodedRaw: x.EncodedRaw}
+	e.dropTombstones(func(t *entry[uint64]) bool { return covered.ContainsRaw(t.key) && x.ContainsRaw(t.key) })
 	for i := range e.raw {
 		family := &e.raw[i]
 		at := family.seekFunc(covered.rawReachesStart)
@@ -302,14 +331,16 @@ func (r Raw) Scan(req *ports.RawScanRequest, x Extent, reply *ports.RawScanReply
 	}
 }
 
-// GetKeyTTL returns a key's remaining TTL in seconds, or 0 if it never expires (src/storage/raw/raw_mvcc.rs).
+// GetKeyTTL returns a key's remaining TTL in seconds, or 0 if it never expires. A tombstone counts as a value that
+// never expires (src/storage/raw/encoded.rs: get_key_ttl_cf).
 func (r Raw) GetKeyTTL(req *ports.RawGetKeyTTLRequest, reply *ports.RawGetKeyTTLReply) {
 	family, text := r.family(req.CF)
 	if reply.Text = text; family == nil {
 		return
 	}
 	v := r.find(family, req.Key)
-	if reply.NotFound = v == nil; v != nil && v.expires > 0 {
+	reply.NotFound = v == nil && r.engine.tombstones.get(req.Key) == nil
+	if v != nil && v.expires > 0 {
 		reply.TTL = v.expires - r.now
 	}
 }
@@ -317,15 +348,21 @@ func (r Raw) GetKeyTTL(req *ports.RawGetKeyTTLRequest, reply *ports.RawGetKeyTTL
 // CompareAndSwap writes or deletes a key if its value is the expected one (txn/commands/compare_and_swap.rs). TiKV
 // 8.5 does not know the request's Delete, and writes the value.
 func (r Raw) CompareAndSwap(req *ports.RawCompareAndSwapRequest, reply *ports.RawCompareAndSwapReply) {
+	var read ports.RawGetReply
+	r.Get(&ports.RawGetRequest{Key: req.Key, CF: req.CF}, &read)
+	r.SwapAfterRead(req, &read, reply)
+}
+
+// SwapAfterRead is the second step of [Raw.CompareAndSwap]. It compares with an earlier read of the key.
+func (r Raw) SwapAfterRead(
+	req *ports.RawCompareAndSwapRequest, read *ports.RawGetReply, reply *ports.RawCompareAndSwapReply,
+) {
 	family, text := r.family(req.CF)
 	if reply.Text = text; family == nil {
 		return
 	}
-	v := r.find(family, req.Key)
-	if reply.PreviousAbsent = v == nil; v != nil {
-		reply.Previous = v.value
-	}
-	reply.Succeeded = req.PreviousAbsent == (v == nil) && (v == nil || bytes.Equal(v.value, req.Previous))
+	reply.Previous, reply.PreviousAbsent = read.Value, read.NotFound
+	reply.Succeeded = req.PreviousAbsent == read.NotFound && (read.NotFound || bytes.Equal(read.Value, req.Previous))
 	switch {
 	case !reply.Succeeded:
 	case req.Delete && !r.engine.TiKV85:
