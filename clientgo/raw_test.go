@@ -13,6 +13,7 @@ import (
 
 	tikverr "github.com/tikv/client-go/v2/error"
 	"github.com/tikv/client-go/v2/rawkv"
+	"github.com/tikv/client-go/v2/txnkv"
 )
 
 func TestRawWritesSurviveTheCrashOfAStoreInBothModes(t *testing.T) {
@@ -71,4 +72,15 @@ func TestCompareAndSwapIsNotSentAgain(t *testing.T) {
 		_, _, err := c.SetAtomicForCAS(true).CompareAndSwap(w.Context(), []byte("key"), nil, []byte("value"))
 		require.ErrorIs(w, err, tikverr.ErrResultUndetermined)
 	})
+}
+
+// client-go returns 0, which means that the key never expires.
+func TestDeletedKeyOfAKeyspaceHasNoTTL(t *testing.T) {
+	run(t, sim.Config{}, func(w *simtest.World, txns *txnkv.Client) {
+		c, key := rawkv.Wrap(txnkv.Unwrap(txns)), []byte("key")
+		w.NoErr(c.Put(w.Context(), key, key))
+		require.Zero(w, *must(c.GetKeyTTL(w.Context(), key)))
+		w.NoErr(c.Delete(w.Context(), key))
+		require.Nil(w, must(c.GetKeyTTL(w.Context(), key)))
+	}, tikvx.WithKeyspace("DEFAULT"))
 }

@@ -90,6 +90,9 @@ type LoadError struct {
 	// Written is the number of pairs that the call wrote, and Deleted the number of keys that it deleted. InDoubt is
 	// the number of further writes and deletes whose outcome is unknown.
 	Written, Deleted, InDoubt int64
+	// MayArriveLate is set if a raw write in doubt can still take effect, even after another load has succeeded. It then
+	// undoes newer writes of its keys. A split of its region rules that out; see [Load].
+	MayArriveLate bool
 	// Err is the cause. Unless the load is Atomic, its outcome concerns only the batch that failed.
 	Err error
 
@@ -114,6 +117,9 @@ func (e *LoadError) Error() string {
 	}
 	if e.InDoubt > 0 {
 		text += ", and " + strconv.FormatInt(e.InDoubt, 10) + " more may have been"
+	}
+	if e.MayArriveLate {
+		text += ", or may still be"
 	}
 	if e.Written+e.InDoubt > 0 && isDamage(e.Err) {
 		text += "; written keys and values may be wrong"

@@ -1,6 +1,7 @@
 package dump
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"slices"
@@ -86,8 +87,58 @@ const ttlRequests = 128
 
 // readExpiry reads the TTLs of raw pairs, and sets each pair's time of expiry. A key that no longer exists gets the
 // time [dumpfile.Gone]. Pairs that a dump cannot hold are skipped. retry repeats a request that has failed.
+//
+// In a keyspace, TiKV says that a deleted key never expires. One batch get therefore confirms the pairs without an
+// expiry. A key with another value may have been deleted and written again, so its TTL is read once more.
 func readExpiry(
 	ctx context.Context, op string, db *app.Client, raw *app.Raw, clock *clusterClock, pairs []dumpfile.Pair,
+	inFlight int, retry func(context.Context, func() error) error,
+) error {
+	var held []*dumpfile.Pair
+	for i := range pairs {
+		if pairs[i].FitsDump() {
+			held = append(held, &pairs[i])
+		}
+	}
+	err := askExpiry(ctx, op, db, raw, clock, held, inFlight, retry)
+	if err != nil || clientaccess.Of(db).Codec(key.Raw).Keyspace == nil {
+		return err
+	}
+	var changed []*dumpfile.Pair
+	permanent := slices.DeleteFunc(held, func(p *dumpfile.Pair) bool { return p.Expires != 0 })
+	if err := retry(ctx, func() (err error) {
+		changed, err = readAgain(ctx, raw, permanent)
+		return err
+	}); err != nil {
+		return err
+	}
+	return askExpiry(ctx, op, db, raw, clock, changed, inFlight, retry)
+}
+
+// readAgain marks the pairs whose keys no longer exist as [dumpfile.Gone], and returns those with another value.
+func readAgain(ctx context.Context, raw *app.Raw, pairs []*dumpfile.Pair) (changed []*dumpfile.Pair, _ error) {
+	keys := make([][]byte, len(pairs))
+	for i, p := range pairs {
+		keys[i] = p.Key
+	}
+	stored, err := raw.BatchGet(ctx, keys)
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range pairs {
+		switch value, err := stored.Get(p.Key); {
+		case err != nil:
+			p.Expires = dumpfile.Gone
+		case !bytes.Equal(value, p.Value):
+			changed = append(changed, p)
+		}
+	}
+	return changed, nil
+}
+
+// askExpiry sets the time of expiry of each pair to what its store reports.
+func askExpiry(
+	ctx context.Context, op string, db *app.Client, raw *app.Raw, clock *clusterClock, pairs []*dumpfile.Pair,
 	inFlight int, retry func(context.Context, func() error) error,
 ) error {
 	ctx, fail := callerr.WithFailure(ctx)
@@ -95,23 +146,20 @@ func readExpiry(
 	var tasks sync.WaitGroup
 	for share := range slices.Chunk(pairs, len(pairs)/inFlight+1) {
 		clientaccess.Of(db).Driver().Go(&tasks, func() {
-			for i := range share {
-				if !share[i].FitsDump() {
-					continue
-				}
+			for _, p := range share {
 				var expires int64
 				err := retry(ctx, func() (err error) {
-					expires, err = clock.expiryOf(ctx, db, raw, share[i].Key)
+					expires, err = clock.expiryOf(ctx, db, raw, p.Key)
 					return err
 				})
 				switch {
 				case errors.Is(err, app.ErrNotFound):
-					share[i].Expires = dumpfile.Gone
+					p.Expires = dumpfile.Gone
 				case err != nil:
 					fail(err)
 					return
 				case expires > 0:
-					share[i].Expires = expires
+					p.Expires = expires
 				}
 			}
 		})

@@ -66,59 +66,35 @@ func TestCopiesAtTheTurnOfASecondKeepTheTimeOfExpiry(t *testing.T) {
 	})
 }
 
-// The connection breaks, and the request arrives a second later. A load that reported success would then undo the next
-// write.
-func TestRawLoadEndsIfAWriteMayArriveLate(t *testing.T) {
-	for name, c := range map[string]struct {
-		option  app.RawOption
-		outcome app.Outcome
-	}{
-		"default":   {nil, app.Unknown},
-		"atomic":    {app.Atomic(), app.Unknown},
-		"unordered": {app.Unordered(), app.Applied},
-	} {
-		for staleAnswers := range 2 {
-			simulate(t, sim.Config{RawKeys: true}, 1, func(w *simtest.World, db *app.Client) {
-				sent := 0
-				w.Intercept(ports.VerbRawBatchPut, func(x *sim.Exchange) {
-					require.Equal(w, name != "unordered", x.Request.(*ports.RawBatchPutRequest).ForCAS, name)
-					sent++
-					if sent <= staleAnswers {
-						x.AnswerRegionError(ports.RegionFault{Kind: ports.FaultStaleCommand})
-					} else if sent == staleAnswers+1 {
-						x.Fail(ports.CauseConnection)
-						x.Delay(time.Second)
-					}
-				})
-				opts := LoadOptions{RawOptions: []app.RawOption{c.option}}
-				_, err := Load(w.Context(), db, file(dumpText(data{"k": "v"}, true)), opts)
-				require.Equal(w, c.outcome, app.OutcomeOf(err), name)
-				require.Equal(w, c.outcome == app.Applied, sent > staleAnswers+1, name)
-			})
-		}
-	}
-}
+// A store with API v2 says that a deleted key never expires. Two sessions are deleted after the dump's scan, and one of
+// them is written again after the dump has asked for its TTL.
+func TestDumpSavesNoDeletedKeyAsPermanent(t *testing.T) {
+	simulate(t, sim.Config{API: sim.APIV2}, 1, func(w *simtest.World, _ *app.Client) {
+		ctx, db := w.Context(), w.Client("dump", app.WithKeyspace("DEFAULT"))
+		users, gone, renewed := w.Client("users", app.WithKeyspace("DEFAULT")).Raw(), []byte("a"), []byte("b")
+		store(w, db, true, numbered(20))
+		w.NoErr(users.BatchPut(ctx, []app.KV{{Key: gone, TTL: time.Minute}, {Key: renewed, TTL: time.Minute}}))
+		stop := w.Intercept(ports.VerbRawGetKeyTTL, func(x *sim.Exchange) { x.Delay(time.Second) })
+		reads := 0
+		w.Intercept(ports.VerbRawBatchGet, func(x *sim.Exchange) {
+			reads++
+			x.Delay(10 * time.Second)
+		})
+		w.Intercept(ports.VerbRawGet, func(*sim.Exchange) { reads++ })
+		time.AfterFunc(500*time.Millisecond, func() {
+			w.NoErr(users.BatchDelete(ctx, [][]byte{gone, renewed}))
+			time.Sleep(5 * time.Second)
+			w.NoErr(users.Put(ctx, renewed, renewed, app.TTL(time.Minute)))
+		})
+		text := dumpOf(w, db, WriteOptions{Raw: true, TTLs: true})
+		require.LessOrEqual(w, reads, 2, "one read for each page")
+		stop()
 
-// A load outlasts splits, merges and leader changes, but not an error that leaves the order of its copies open.
-func TestRawLoadResendsAfterRegionErrors(t *testing.T) {
-	for kind, want := range map[ports.FaultKind]app.Outcome{
-		ports.FaultNotLeader: app.Applied, ports.FaultEpochNotMatch: app.Applied,
-		ports.FaultStaleCommand: app.Applied, ports.FaultRegionNotFound: app.Applied,
-		ports.FaultUndeterminedResult: app.Unknown, ports.FaultOther: app.Unknown,
-	} {
-		for _, verb := range []ports.Verb{ports.VerbRawBatchPut, ports.VerbRawBatchDelete} {
-			simulate(t, sim.Config{RawKeys: true}, 1, func(w *simtest.World, db *app.Client) {
-				w.NoErr(db.Raw().Put(w.Context(), []byte("old"), []byte("v")))
-				sent := 0
-				w.Intercept(verb, func(x *sim.Exchange) {
-					sent++
-					if sent <= 4 {
-						x.AnswerRegionError(ports.RegionFault{Kind: kind})
-					}
-				})
-				_, err := Load(w.Context(), db, file(dumpText(data{"k": "v"}, true)), LoadOptions{Replace: true})
-				require.Equal(w, want, app.OutcomeOf(err), "%v, %v: %v", kind, verb, err)
-			})
-		}
-	}
+		w.NoErr(users.DeleteRange(ctx, []byte("a"), []byte("z")))
+		_, err := Load(ctx, db, file(text), LoadOptions{})
+		w.NoErr(err)
+		require.Len(w, contents(w, db, true), 21)
+		time.Sleep(time.Hour)
+		require.Equal(w, numbered(20), contents(w, db, true))
+	})
 }

@@ -14,6 +14,8 @@ import (
 
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/embed"
+	"github.com/tikvx/tikvx/adapters/sim/serve"
+	"github.com/tikvx/tikvx/ports"
 )
 
 func TestCompareAndSwapReportsResultInExitStatus(t *testing.T) {
@@ -74,6 +76,17 @@ func TestAtomicFlagSelectsAtomicMode(t *testing.T) {
 		_, err := atomic.view(db).PutIfAbsent(t.Context(), []byte("k"), []byte("v")) // needs the atomic mode
 		require.Equal(t, bool(atomic), err == nil, err)
 	}
+}
+
+// Zero would mean that the key never expires.
+func TestRawTTLPrintsTheLastSecondAsOne(t *testing.T) {
+	w, err := sim.New(sim.Config{RawKeys: true})
+	require.NoError(t, err)
+	w.Intercept(ports.VerbRawGetKeyTTL, func(x *sim.Exchange) { x.Answer(&ports.RawGetKeyTTLReply{TTL: 1}) })
+	c, err := serve.Start(w, serve.Config{})
+	require.NoError(t, err)
+	defer c.Close()
+	cli{t: t, pd: c.PD()}.expect("1\n", "raw", "ttl", "k")
 }
 
 func TestRawTTLPrintsSeconds(t *testing.T) {

@@ -108,7 +108,7 @@ func rawKeyExtremes(c *rawkv.Client, k named[[]byte], try func(string, func(cont
 	value, err := c.Get(ctx, key)
 	values, batchErr := c.BatchGet(ctx, [][]byte{key, d, key})
 	show("raw gets of key "+k.name, value, err, values, batchErr)
-	ttl, err := c.GetKeyTTL(ctx, key)
+	ttl, err := ttlOfExisting(c, key)
 	show("raw TTL of key "+k.name, ttl != nil, err)
 	try("delete key "+k.name, func(ctx context.Context) error { return c.Delete(ctx, key) })
 	try("batch delete key "+k.name, func(ctx context.Context) error { return c.BatchDelete(ctx, [][]byte{key, key}) })

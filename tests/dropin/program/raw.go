@@ -81,7 +81,7 @@ func rawRead(c *rawkv.Client, d draws, label string, opts []rawkv.RawOption) {
 		values, err := c.BatchGet(ctx, d.keys(10), opts...)
 		show(label+" batch get", values, err)
 	case 2:
-		ttl, err := c.GetKeyTTL(ctx, d.key(), opts...)
+		ttl, err := ttlOfExisting(c, d.key(), opts...)
 		show(label+" TTL", ttl != nil, ttl != nil && *ttl > 3600, err)
 	case 3:
 		sum, err := c.Checksum(ctx, d.bound(), d.bound(), opts...)
@@ -97,4 +97,15 @@ func rawRead(c *rawkv.Client, d draws, label string, opts []rawkv.RawOption) {
 		keys, values, err := scan(ctx, d.bound(), d.bound(), d.IntN(40)-2, opts...)
 		show(label+" scan", keys, values, err)
 	}
+}
+
+// ttlOfExisting is GetKeyTTL without one known difference: in a keyspace, client-go returns 0 for a deleted key.
+func ttlOfExisting(c *rawkv.Client, key []byte, opts ...rawkv.RawOption) (*uint64, error) {
+	ttl, err := c.GetKeyTTL(ctx, key, opts...)
+	if *keyspace && ttl != nil && *ttl == 0 {
+		if value, err := c.Get(ctx, key, opts...); value == nil {
+			return nil, err
+		}
+	}
+	return ttl, err
 }
