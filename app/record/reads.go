@@ -39,6 +39,17 @@ type Reads struct {
 	// committedBy is 0 until the transaction has committed. Then it is an upper bound of the transaction's read
 	// timestamps.
 	committedBy ports.Timestamp
+	// share is nil unless the reads are those of a run in a batch.
+	share *SharedRun
+}
+
+// SharedRun describes one run of a function in a batch. All runs of a batch have the same start_ts.
+type SharedRun struct {
+	// Accepted is set if the batch's commit includes the run. Place is then its position among those runs, and Writes are
+	// its own writes, which later runs may have overwritten.
+	Accepted bool
+	Place    int
+	Writes   buffer.View
 }
 
 // Result is the result of a read of one key.
@@ -116,6 +127,26 @@ func (r *Reads) Committed(newest ports.Timestamp) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.committedBy = newest
+}
+
+// Share records that the transaction is one run in a batch. Its reads include those of earlier runs' writes.
+func (r *Reads) Share() { r.update(func() { r.share = new(SharedRun) }) }
+
+// Accept records that a batch's commit includes the run.
+func (r *Reads) Accept(place int, writes buffer.View) {
+	if r == nil {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.share = &SharedRun{Accepted: true, Place: place, Writes: writes}
+}
+
+// Shared returns the run's part in its batch, or nil if the transaction is not shared.
+func (r *Reads) Shared() *SharedRun {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.share
 }
 
 // CommittedBy returns the argument of [Reads.Committed], or 0 if the client has not seen the commit succeed.

@@ -50,7 +50,7 @@ func (o *operation) startAdmission(e *sm.Effect, offer *sm.Offer) {
 	})
 	stopTimer := a.expireAt(e.At)
 	d.admissions.add(a)
-	d.spawn(func() {
+	d.Spawn(func() {
 		answer := sm.Admission{Err: errNoAnswer}
 		defer func() {
 			d.admit()
@@ -109,18 +109,6 @@ type admissionContext struct {
 
 // Deadline implements [context.Context].
 func (c admissionContext) Deadline() (time.Time, bool) { return c.call.Deadline() }
-
-// spawn runs f concurrently with the caller, in the way of the host.
-func (d *Driver) spawn(f func()) {
-	switch host := &d.cfg.Host; {
-	case host.Go != nil:
-		host.Go(f)
-	case host.Direct:
-		f()
-	default:
-		go f()
-	}
-}
 
 // admissionSet holds the admissions whose admitter has not returned. It is safe for concurrent use.
 type admissionSet struct {

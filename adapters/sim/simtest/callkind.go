@@ -55,7 +55,7 @@ func kindOf(op string) callKind {
 		return statusCall
 	case "snapshot":
 		return snapshotCall
-	case "update":
+	case "update", "batch":
 		return updateCall
 	case "view":
 		return viewCall

@@ -184,14 +184,19 @@ func writeRows() map[string]row {
 		}}
 	}
 	const conflicts, agree = "write-conflict/ok ok/ok", "aborted/aborted committed/committed"
-	return map[string]row{
-		"Client.Update": race(txnData, func(s scene) (seen string) {
-			s.w.NoErr(s.db.Update(s, func(ctx context.Context, tx *app.Txn) error {
+	retries := func(call func(scene, func(context.Context, *app.Txn) error) error) row {
+		return race(txnData, func(s scene) (seen string) {
+			s.w.NoErr(call(s, func(ctx context.Context, tx *app.Txn) error {
 				seen += shown(tx.Get(ctx, keyX))
 				return tx.Delete(keyX)
 			}))
 			return seen
-		}, overwrite, "1/ok 12/ok 2/ok"),
+		}, overwrite, "1/ok 12/ok 2/ok")
+	}
+	return map[string]row{
+		"Client.Update": retries(func(s scene, f func(context.Context, *app.Txn) error) error { return s.db.Update(s, f) }),
+		// A search of all orders runs each call as an Update, and says so.
+		"Client.Batch": retries(func(s scene, f func(context.Context, *app.Txn) error) error { return s.db.Batch(s, f) }),
 		// The rival can add a key and read another between the scan and the commit.
 		"Client.DeleteRange": race(txnData, func(s scene) string {
 			return fmt.Sprint(must(s.db.DeleteRange(s, app.KeyRange{})).Items)

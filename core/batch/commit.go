@@ -1,0 +1,214 @@
+package batch
+
+import (
+	"slices"
+	"time"
+
+	"github.com/tikvx/tikvx/core/buffer"
+	"github.com/tikvx/tikvx/core/serial"
+	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/core/txn"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// Commit describes the commit of a batch, which needs [txn.Params].Shared and FailOnLock.
+type Commit struct {
+	// Calls are the accepted calls, in the order in which they take effect.
+	Calls []*Call
+	// Writes must not be modified.
+	Writes buffer.Buffer
+	// Locks is the set of keys that the commit must lock even if it does not write them, stored as tombstones.
+	Locks buffer.Buffer
+	// Primary is chosen in advance, so that a call that leaves can name the transaction.
+	Primary []byte
+	// Reads must be validated.
+	Reads serial.ReadSet
+	// Within, AbortAt and Deadline are the fields of [txn.Params].
+	Within            time.Duration
+	AbortAt, Deadline ports.Instant
+}
+
+// Close ends the acceptance of runs. It returns the batch's commit, or nil if the batch has finished without one. Calls
+// that are still Running keep reading at the batch's start_ts.
+func (b *Batch) Close(now ports.Instant) *Commit {
+	b.phase, b.rerun = committing, nil
+	for _, c := range b.calls {
+		if c.batch == b && c.state == Ready {
+			b.wake(c, Postponed)
+		}
+	}
+	b.removeInterrupted()
+	b.advance()
+	written := b.view() // late runs use the view, while the commit uses the buffer
+	if len(b.accepted) == 0 {
+		b.phase = finished
+		return nil
+	}
+	commit := &Commit{Calls: b.accepted, Writes: b.writes, Locks: b.locks.Take(), Within: b.within()}
+	leaveAt := ports.Never
+	for _, c := range b.accepted {
+		leaveAt, commit.Deadline = min(leaveAt, c.leaveAt), max(commit.Deadline, c.deadline)
+		if b.validates(c) {
+			commit.Reads.Add(c.keys, c.ranges)
+		}
+	}
+	commit.AbortAt = b.config.Pace.abortAt(now, leaveAt)
+	for at := written.Ascend(ports.KeyRange{}); at.Valid(); at.Next() {
+		if commit.Primary == nil {
+			commit.Primary = at.Key()
+		}
+		if at.Inserted() && at.Deleted() { // the commit would only check this key
+			commit.Locks.Delete(at.Key())
+		}
+	}
+	if commit.Primary == nil {
+		locks := commit.Locks.View()
+		first := locks.Ascend(ports.KeyRange{})
+		commit.Primary = first.Key()
+	}
+	return commit
+}
+
+// validates reports whether the commit validates the reads of an accepted call.
+func (b *Batch) validates(c *Call) bool { return c.follows || b.config.Serializable }
+
+// within returns the shortest limit of the accepted runs, or 0.
+func (b *Batch) within() (limit time.Duration) {
+	for _, c := range b.accepted {
+		if c.within > 0 && (limit == 0 || c.within < limit) {
+			limit = c.within
+		}
+	}
+	return limit
+}
+
+// removeInterrupted takes back the runs of the accepted calls that have left, and the reruns that may have seen them.
+func (b *Batch) removeInterrupted() {
+	if !slices.ContainsFunc(b.accepted, func(c *Call) bool { return c.state != Accepted }) {
+		return
+	}
+	all, lostWrites := b.accepted, false
+	b.accepted = nil
+	b.reset()
+	for _, c := range all {
+		switch {
+		case c.state != Accepted:
+			lostWrites = lostWrites || c.hasWrites()
+		case c.isRerun && lostWrites:
+			b.wake(c, Postponed)
+		default:
+			b.accepted = append(b.accepted, c)
+			b.add(&c.lastRun)
+		}
+	}
+}
+
+// Expire makes the accepted calls leave whose deadlines have passed during the commit. It returns the next such
+// deadline.
+func (b *Batch) Expire(now ports.Instant) (next ports.Instant) {
+	next = ports.Never
+	for _, c := range b.accepted {
+		switch {
+		case c.state != Accepted:
+		case c.deadline <= now:
+			c.Leave(now)
+			b.changed = append(b.changed, c)
+		default:
+			next = min(next, c.deadline)
+		}
+	}
+	return next
+}
+
+// Result is the result of a batch's commit.
+type Result struct {
+	Outcome txn.Outcome
+	// Cause is the key, or else the scanned range, on which the commit was aborted. It is nil if that is not known.
+	Cause *serial.Change
+	// Unanswered is [txn.Commit.Unanswered].
+	Unanswered [][]byte
+}
+
+// Finish takes the result of the commit. After an abort it returns the batches in which calls try again. These admit no
+// new calls, which could bring the same trouble.
+//
+// The calls that have caused the abort try again together after a backoff, and so do the others, at once. A single such
+// call runs alone. If the cause is not known, only the calls that follow another stay together.
+func (b *Batch) Finish(now ports.Instant, result *Result, random *sm.Rand) (retries []*Batch) {
+	calls := slices.DeleteFunc(slices.Clone(b.accepted), func(c *Call) bool { return c.state != Accepted })
+	if result.Outcome.Kind == txn.Aborted {
+		retries = b.regroup(now, calls, result, random)
+		calls = nil
+	}
+	b.phase, b.accepted = finished, nil
+	for _, c := range calls {
+		switch {
+		case result.Outcome.Kind == txn.Committed:
+			b.wake(c, Finished)
+		case c.hasWrites():
+			b.wake(c, Unknown)
+		default:
+			c.failures++
+			b.wake(c, Postponed)
+		}
+	}
+	return retries
+}
+
+// regroup divides the calls of an aborted commit.
+func (b *Batch) regroup(now ports.Instant, calls []*Call, result *Result, random *sm.Rand) []*Batch {
+	failure, isSuspect := &result.Outcome.Failure, b.suspects(result)
+	isKnown := slices.ContainsFunc(calls, isSuspect)
+	var suspects, others []*Call
+	for _, c := range calls {
+		if failure.Code != sm.FailConflict || result.Cause == nil || !c.hasWritten(result.Cause.Key) {
+			c.failures++
+		}
+		switch {
+		case isSuspect(c), !isKnown && c.follows:
+			suspects = append(suspects, c)
+		case isKnown:
+			others = append(others, c)
+		default:
+			b.wake(c, Alone)
+		}
+	}
+	if len(suspects) == 1 {
+		b.wake(suspects[0], Alone)
+		suspects = nil
+	}
+	backoff, _ := b.retry.Next(&result.Outcome, now, ports.Never, random)
+	if e := failure.KeyError; e != nil && e.ConflictCommitTS != 0 && len(suspects) > 0 {
+		backoff /= time.Duration(len(suspects)) // they try as often as they would alone, or single rivals would starve them
+	}
+	retries := []*Batch{b.repeat(now, others, txn.Retry{}), b.repeat(now.Add(backoff), suspects, b.retry)}
+	return slices.DeleteFunc(retries, func(next *Batch) bool { return len(next.calls) == 0 })
+}
+
+// suspects returns a test for the calls that have caused an abort.
+func (b *Batch) suspects(result *Result) func(*Call) bool {
+	if cause := result.Cause; cause != nil {
+		return func(c *Call) bool { return c.hasWritten(cause.Key) || b.validates(c) && c.hasRead(*cause) }
+	}
+	if within := b.within(); within > 0 && result.Outcome.Failure.Code == sm.FailTxnTooOld {
+		return func(c *Call) bool { return c.within == within }
+	}
+	var unanswered buffer.Buffer
+	for _, key := range result.Unanswered {
+		unanswered.Delete(key)
+	}
+	return func(c *Call) bool { return c.writesAny(unanswered.Commits) }
+}
+
+// repeat returns a sealed batch of those calls that may try again at the given instant.
+func (b *Batch) repeat(at ports.Instant, calls []*Call, retry txn.Retry) *Batch {
+	next := New(b.config)
+	next.notBefore, next.retry = at, retry
+	for _, c := range calls {
+		if !c.MayJoin(at, &b.config.Pace) || !next.Add(c, at) {
+			b.wake(c, Alone)
+		}
+	}
+	next.phase = sealed
+	return next
+}

@@ -1,0 +1,63 @@
+package txn
+
+import (
+	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// A shared commit has the writes of several callers. If one of them writes to a region that does not respond, the
+// others must be able to commit without it. So a shared commit must remain able to abort, and its abort must free their
+// keys:
+//
+//   - It starts no async commit, which may have succeeded once a prewrite gets no response. A one-phase commit has only
+//     one region, which all callers need.
+//   - It locks its primary before the keys of other regions. No client could remove their locks while the primary's
+//     region does not respond.
+//   - It aborts at [Params].AbortAt, or afterwards as soon as no request can commit it.
+
+// fastestMode returns the fastest mode in which the commit may start.
+func (c *Commit) fastestMode(env *sm.Env) Mode {
+	mode := c.writes.fastestMode(env)
+	if mode == AsyncCommit && c.common.shared {
+		return TwoPhase
+	}
+	return mode
+}
+
+// stepUntilOverdue is the step of a commit with [Params].AbortAt.
+func (c *Commit) stepUntilOverdue(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+	isStart := c.state == commitIdle && ev.Kind == ports.EventStart
+	if ev.Kind == ports.EventTimer && c.abortTimer != 0 && ev.Tok.Gen == c.abortTimer {
+		c.overdue, c.abortTimer = true, 0
+	} else {
+		c.dispatch(env, ev, out)
+	}
+	switch {
+	case c.answered:
+		c.abortTimer, c.overdue = 0, false
+	case isStart:
+		tok := env.Token()
+		c.abortTimer = tok.Gen
+		out.Arm(tok, c.abortAt, "")
+	case c.overdue && !c.Committing():
+		c.noteUnanswered()
+		c.onCancel(env, &ports.Event{Kind: ports.EventCancel, Now: ev.Now}, out)
+		c.overdue = false
+		c.outcome.Failure.Code, c.outcome.Failure.Text = sm.FailDeadline, "aborted so that its calls can commit separately"
+	}
+}
+
+// noteUnanswered records the keys of the prewrites that are in progress.
+func (c *Commit) noteUnanswered() {
+	if c.state != commitPrewriting {
+		return
+	}
+	busy := c.prewrite.fan.Busy()
+	for i := busy.Next(0); i >= 0; i = busy.Next(i + 1) {
+		c.unanswered = append(c.unanswered, c.prewrite.fan.Worker(i).Batch.Keys...)
+	}
+}
+
+// Unanswered returns the keys whose prewrites were still in progress when the commit was aborted for [Params].AbortAt.
+// They are borrowed from the write buffer.
+func (c *Commit) Unanswered() [][]byte { return c.unanswered }
