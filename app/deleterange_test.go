@@ -123,7 +123,7 @@ func TestFailedTxnDeleteRangeChangesNothing(t *testing.T) {
 		require.NoError(t, tx.Put(b("k0005"), b("own")))
 		before := formatScan(tx.Scan(t.Context()))
 
-		err := tx.DeleteRange(t.Context(), KeyRange{})
+		err := tx.DeleteRange(t.Context(), AllKeys())
 		require.ErrorIs(t, err, ErrTooLarge)
 		require.Equal(t, "tikvx: delete range: too large (transaction): the range has more keys; "+
 			"Client.DeleteRange deletes them in batches: 33 bytes, limit 30", err.Error())
@@ -149,7 +149,7 @@ func TestFailedTxnDeleteRangeChangesNothing(t *testing.T) {
 		_, err = tx.Commit(t.Context())
 		require.NoError(t, err)
 		require.Equal(t, "k004 k005 k006 k007 k008 k009", visibleKeys(t, db))
-		require.ErrorIs(t, tx.DeleteRange(t.Context(), KeyRange{}), ErrFinished)
+		require.ErrorIs(t, tx.DeleteRange(t.Context(), AllKeys()), ErrFinished)
 	}, smallPages(), WithLimits(Limits{Txn: 30}))
 }
 
@@ -159,7 +159,7 @@ func TestTxnDeleteRangeExcludesConcurrentCalls(t *testing.T) {
 		putNumbered(t, db, 10)
 		tx := begin(t, db)
 		done := make(chan error, 1)
-		go func() { done <- tx.DeleteRange(t.Context(), KeyRange{}) }()
+		go func() { done <- tx.DeleteRange(t.Context(), AllKeys()) }()
 		advanceTime(latency / 2)
 		_, err := tx.Get(t.Context(), b("k000"))
 		require.ErrorIs(t, err, ErrConcurrentUse)
@@ -322,7 +322,7 @@ func TestDeleteRangeFinishesDespiteHotKey(t *testing.T) {
 				advanceTime(3 * latency)
 			}
 		}()
-		report, err := db.DeleteRange(t.Context(), KeyRange{})
+		report, err := db.DeleteRange(t.Context(), AllKeys())
 		require.NoError(t, err)
 		require.GreaterOrEqual(t, report.Items, 39)
 		require.Less(t, writes.Load(), int32(300), "the deletion ends while the writer is still running")
@@ -337,7 +337,7 @@ func TestDeleteRangeFailsOnKeyAboveTxnLimit(t *testing.T) {
 		putNumbered(t, db, 2)
 		put(t, db, "k01"+strings.Repeat("5", 10)+"=long")
 		small := c.open(t, WithLimits(Limits{Txn: 9}))
-		report, err := small.DeleteRange(t.Context(), KeyRange{})
+		report, err := small.DeleteRange(t.Context(), AllKeys())
 		require.ErrorIs(t, err, ErrTooLarge)
 		require.Equal(t, RangeReport{Items: 2, Rest: []KeyRange{{Start: b("k015555555555")}}}, report)
 		require.Equal(t, "tikvx: delete range: too large (transaction): after 2 keys were deleted: "+
@@ -356,7 +356,7 @@ func TestDeleteRangeCostsNoMoreThanItsPages(t *testing.T) {
 		}
 		put(t, db, pairs...)
 		before, scans := c.count(), c.count(ports.VerbScan)
-		report, err := db.DeleteRange(t.Context(), KeyRange{})
+		report, err := db.DeleteRange(t.Context(), AllKeys())
 		require.NoError(t, err)
 		require.Equal(t, n, report.Items)
 		pages := n/256 + 1

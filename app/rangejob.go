@@ -15,11 +15,28 @@ import (
 // KeyRange is the key range [Start, End). An empty Start means the first key, and an empty End means no upper bound.
 type KeyRange = ports.KeyRange
 
-// PrefixRange returns the range of the keys that begin with prefix. An empty prefix gives all keys, so check a prefix
-// that comes from input before you pass its range to a DeleteRange.
+// PrefixRange returns the range of the keys that begin with prefix. An empty prefix gives a range without bounds,
+// which scans accept and deletions reject; see [AllKeys].
 func PrefixRange(prefix []byte) KeyRange {
 	return KeyRange{Start: bytes.Clone(prefix), End: key.PrefixEnd(prefix)}
 }
+
+// AllKeys returns the range of all keys, for the calls that delete a range. They reject a range without bounds with
+// [ErrMisuse], since it usually comes from an unset variable. The range starts at the lowest valid key, a zero byte.
+func AllKeys() KeyRange { return KeyRange{Start: key.First()} }
+
+// checkDeletable checks the range of a deletion. all is how the call names all keys.
+func checkDeletable(op string, r KeyRange, all string) error {
+	switch {
+	case len(r.Start) == 0 && len(r.End) == 0:
+		return misuse(op, "range", "it has no bounds, as from an empty prefix; to delete all keys, pass "+all)
+	case len(r.End) > 0 && bytes.Compare(r.Start, r.End) > 0:
+		return misuse(op, "range", "end before start")
+	}
+	return nil
+}
+
+const allKeysText = "tikvx.AllKeys()"
 
 // RangeReport is the progress of a job over a key range. To resume after an error, repeat the call on each range in
 // Rest.

@@ -68,7 +68,7 @@ func TestFailedRawBatchReportsEachKey(t *testing.T) {
 		require.Equal(t, []KeyOutcome{{b("a"), NotApplied}, {b("b"), NotApplied}}, e.Keys)
 
 		c.on(ports.VerbRawDeleteRange, requestLost)
-		err = raw.DeleteRange(t.Context(), nil, nil)
+		err = raw.DeleteRange(t.Context(), []byte{0}, nil)
 		require.ErrorIs(t, err, ErrUnavailable)
 		require.Equal(t, Unknown, OutcomeOf(err))
 

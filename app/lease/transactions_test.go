@@ -106,7 +106,7 @@ func TestFencedTransactionMayNotWriteItsOwnLease(t *testing.T) {
 		for _, write := range []func(context.Context, *app.Txn) error{
 			func(_ context.Context, tx *app.Txn) error { return tx.Put(key, []byte("data")) },
 			func(_ context.Context, tx *app.Txn) error { return tx.Delete(key) },
-			func(ctx context.Context, tx *app.Txn) error { return tx.DeleteRange(ctx, app.KeyRange{}) },
+			func(ctx context.Context, tx *app.Txn) error { return tx.DeleteRange(ctx, app.AllKeys()) },
 		} {
 			for _, opt := range []app.TxnOption{nil, app.Pessimistic(), app.Pipelined()} {
 				require.ErrorIs(w, l.Update(w.ctx, write, opt), app.ErrMisuse)

@@ -45,7 +45,7 @@ func TestAdminDeleteRangeCoversLongerKeysOfOtherClients(t *testing.T) {
 	c.put("m"+strings.Repeat("\xff", 40)+"=v", strings.Repeat("\xff", 40)+"=v")
 	db, _ := c.client("limited", app.WithLimits(app.Limits{Key: 8}))
 	c.must(func(ctx context.Context) error {
-		_, err := db.Admin().DeleteRange(ctx, app.KeyRange{})
+		_, err := db.Admin().DeleteRange(ctx, app.AllKeys())
 		return err
 	})
 	require.Empty(t, c.scan())

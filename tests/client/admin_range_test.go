@@ -249,9 +249,9 @@ func TestDeleteRangeOnFullDisksNeedsTheOption(t *testing.T) {
 	run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
 		commitPairs(w, db, "a", "1", "b", "2")
 		fillDisks(w)
-		_, err := db.DeleteRange(w.Context(), tikvx.KeyRange{})
+		_, err := db.DeleteRange(w.Context(), tikvx.AllKeys())
 		require.ErrorContains(w, err, "disk full")
-		report, err := db.DeleteRange(w.Context(), tikvx.KeyRange{}, tikvx.DeleteOnFullDisk())
+		report, err := db.DeleteRange(w.Context(), tikvx.AllKeys(), tikvx.DeleteOnFullDisk())
 		w.NoErr(err)
 		require.Equal(w, 2, report.Items)
 	})
@@ -306,7 +306,7 @@ func TestPartlyDoneRangeJobNeverReportsNotApplied(t *testing.T) {
 		blocked := false
 		ctx, cancel := embed.Context(w, 30*time.Second)
 		defer cancel()
-		report, err := db.Admin().DeleteRange(ctx, app.KeyRange{}, app.OnProgress(func(app.RangeReport) {
+		report, err := db.Admin().DeleteRange(ctx, app.AllKeys(), app.OnProgress(func(app.RangeReport) {
 			if !blocked {
 				blocked = true
 				require.NoError(t, w.Script("busy verb=DeleteRange times=9999999"))

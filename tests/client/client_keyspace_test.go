@@ -56,7 +56,7 @@ func TestKeyspacesAreIsolated(t *testing.T) {
 			require.Equal(t, want, pairTexts(t, snap.Scan(ctx, app.Reverse())))
 			require.Equal(t, []string{"a=" + value + "r", "c=" + value + "r"}, pairTexts(t, db.Raw().Scan(ctx)))
 			require.Equal(t, []string{"c=" + value + "r", "a=" + value + "r"}, pairTexts(t, db.Raw().Scan(ctx, app.Reverse())))
-			require.NoError(t, db.Raw().DeleteRange(ctx, nil, nil))
+			require.NoError(t, db.Raw().DeleteRange(ctx, []byte{0}, nil))
 			require.Empty(t, pairTexts(t, db.Raw().Scan(ctx)))
 		}
 		require.NoError(t, two.Close(ctx))

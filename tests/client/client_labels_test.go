@@ -21,7 +21,7 @@ func TestLabelsThatAreNotUTF8AreRejected(t *testing.T) {
 			require.ErrorIs(t, errorOf(c.db.SnapshotAt(1).With(o).Get(ctx, b("a"))), app.ErrMisuse)
 			require.ErrorIs(t, errorOf(c.db.Begin(ctx, o)), app.ErrMisuse)
 		}
-		require.ErrorIs(t, errorOf(c.db.Admin().DeleteRange(ctx, app.KeyRange{}, app.ResourceGroup(label))), app.ErrMisuse)
+		require.ErrorIs(t, errorOf(c.db.Admin().DeleteRange(ctx, app.AllKeys(), app.ResourceGroup(label))), app.ErrMisuse)
 	})
 	raw.do(func(ctx context.Context) {
 		require.ErrorIs(t, raw.db.Raw(app.ResourceGroup(label)).Delete(ctx, b("a")), app.ErrMisuse)

@@ -20,7 +20,7 @@ func TestRejectedProtocolVersionIsUnsupported(t *testing.T) {
 			return errorOf(beginAndLock(ctx, db, "k"))
 		},
 		ports.VerbScanLock: func(ctx context.Context, db *app.Client) error {
-			return errorOf(db.Admin().DeleteRange(ctx, app.KeyRange{}))
+			return errorOf(db.Admin().DeleteRange(ctx, app.AllKeys()))
 		},
 	} {
 		c := newCluster(t)

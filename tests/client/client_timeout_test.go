@@ -40,7 +40,7 @@ func TestTimeoutNamesItsLimit(t *testing.T) {
 			return errorOf(c.db.Admin().ResolveLocks(ctx, all, ts))
 		}},
 		"delete range": {byStep, func(ctx context.Context, c *cluster, _ ports.Timestamp) error {
-			return errorOf(c.db.Admin().DeleteRange(ctx, all))
+			return errorOf(c.db.Admin().DeleteRange(ctx, app.AllKeys()))
 		}},
 		"split": {byStep, func(ctx context.Context, c *cluster, _ ports.Timestamp) error {
 			return errorOf(c.db.Admin().SplitRegions(ctx, keyList("m")))

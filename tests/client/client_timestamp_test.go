@@ -200,7 +200,7 @@ func TestUnixTimeAsTimestampIsMisuse(t *testing.T) {
 			ts := ports.Timestamp(n)
 			_, err := db.Admin().Flashback(ctx, app.KeyRange{}, ts, func(app.FlashbackJob) error { return nil })
 			require.ErrorIs(t, err, app.ErrMisuse)
-			require.ErrorIs(t, db.Admin().DestroyRange(ctx, app.KeyRange{}, app.UnusedSince(ts)), app.ErrMisuse)
+			require.ErrorIs(t, db.Admin().DestroyRange(ctx, app.AllKeys(), app.UnusedSince(ts)), app.ErrMisuse)
 		}
 		s, err := db.Snapshot(ctx)
 		require.NoError(t, err)

@@ -223,7 +223,7 @@ func TestRawColumnFamiliesAreIsolated(t *testing.T) {
 	})
 	require.Equal(t, "k7=w", c.rawScan(write))
 	require.Equal(t, "k1=d k9=d", c.rawScan(other))
-	c.must(func(ctx context.Context) error { return other.DeleteRange(ctx, nil, nil) })
+	c.must(func(ctx context.Context) error { return other.DeleteRange(ctx, []byte{0}, nil) })
 	require.Equal(t, "k7=w", c.rawScan(write))
 	require.Empty(t, c.rawScan(other))
 }

@@ -71,9 +71,9 @@ func TestRawDeleteRangeHasATimeoutForEachRegion(t *testing.T) {
 				x.Delay(1700 * time.Millisecond)
 			}
 		})
-		w.NoErr(raw.DeleteRange(w.Context(), nil, nil))
+		w.NoErr(raw.DeleteRange(w.Context(), []byte{0}, nil))
 		require.Equal(w, 4, sent)
-		err := raw.DeleteRange(w.Context(), nil, nil)
+		err := raw.DeleteRange(w.Context(), []byte{0}, nil)
 		require.ErrorIs(w, err, tikvx.ErrUnavailable)
 		require.Equal(w, tikvx.Unknown, tikvx.OutcomeOf(err))
 		require.Equal(w, 6, sent)

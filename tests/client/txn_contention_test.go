@@ -228,7 +228,7 @@ func TestHotKeyDoesNotDelayDeleteRange(t *testing.T) {
 			if i == 3 {
 				task.Sleep(time.Second)
 				begin := w.Now()
-				_, failure = db.DeleteRange(ctx, app.KeyRange{})
+				_, failure = db.DeleteRange(ctx, app.AllKeys())
 				took = w.Now().Sub(begin)
 				return
 			}
@@ -271,7 +271,7 @@ func TestDeleteRangeSurvivesALongLockWait(t *testing.T) {
 		w.Go("deletion", func(*sim.Task) {
 			ctx, cancel := embed.Context(w, time.Hour)
 			defer cancel()
-			_, failure = other.DeleteRange(ctx, app.KeyRange{})
+			_, failure = other.DeleteRange(ctx, app.AllKeys())
 		})
 		task.Sleep(time.Second)
 		_, err = first.Commit(ctx)

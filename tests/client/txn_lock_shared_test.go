@@ -339,7 +339,7 @@ func TestCallsThatContradictASharedLockAreMisuse(t *testing.T) {
 		refused(tx.Statement(ctx, func(context.Context) error { return lock(tx) }), "Shared in a Statement")
 		require.NoError(w, lock(tx), "it has the lock")
 		w.Do(func(world *sim.World) { world.Heal() })
-		refused(tx.DeleteRange(ctx, app.KeyRange{}), "locked with Shared cannot be written")
+		refused(tx.DeleteRange(ctx, app.AllKeys()), "locked with Shared cannot be written")
 		_, err = tx.Commit(ctx)
 		require.NoError(w, err)
 

@@ -109,7 +109,7 @@ func TestUnknownOutcomeMatchesNoEarlierAttempt(t *testing.T) {
 	for name, call := range map[string]func(context.Context, *tikvx.Client) error{
 		"Update": func(ctx context.Context, db *tikvx.Client) error { return update(ctx, db, "hot=mine") },
 		"DeleteRange": func(ctx context.Context, db *tikvx.Client) error {
-			return errorOf(db.DeleteRange(ctx, tikvx.KeyRange{}))
+			return errorOf(db.DeleteRange(ctx, tikvx.AllKeys()))
 		},
 	} {
 		for _, hangs := range []ports.Verb{ports.VerbPrewrite, ports.VerbCommit} {

@@ -645,7 +645,7 @@ func TestClientDeleteRangeIgnoresSerializableDefaults(t *testing.T) {
 		w.Intercept(ports.VerbPrewrite, func(x *sim.Exchange) {
 			require.NotZero(w, x.Request.(*ports.PrewriteRequest).MinCommitTS)
 		})
-		w.NoErr(errorOf(db.DeleteRange(w.Context(), tikvx.KeyRange{})))
+		w.NoErr(errorOf(db.DeleteRange(w.Context(), tikvx.AllKeys())))
 		require.Equal(w, "nothing", committedText(w, db))
 	})
 }

@@ -88,7 +88,7 @@ func TestEachBatchOfADeletionIsAStep(t *testing.T) {
 		rewrite := s.begin()
 		w.NoErr(rewrite.Put(keyX, newValue))
 		return s.run(func(s scene) string {
-			return fmt.Sprint(must(db.DeleteRange(s, app.KeyRange{})).Items)
+			return fmt.Sprint(must(db.DeleteRange(s, app.AllKeys())).Items)
 		}, func(s scene) string {
 			_, _ = rewrite.Commit(s) // it conflicts if the deletion comes first
 			seen := readX(s)
@@ -199,14 +199,14 @@ func writeRows() map[string]row {
 		"Client.Batch": retries(func(s scene, f func(context.Context, *app.Txn) error) error { return s.db.Batch(s, f) }),
 		// The rival can add a key and read another between the scan and the commit.
 		"Client.DeleteRange": race(txnData, func(s scene) string {
-			return fmt.Sprint(must(s.db.DeleteRange(s, app.KeyRange{})).Items)
+			return fmt.Sprint(must(s.db.DeleteRange(s, app.AllKeys())).Items)
 		}, func(s scene) string {
 			s.w.NoErr(write(s, s.db, "z"))
 			return readX(s)
 		}, "2/1 2/key-not-found 3/1 3/key-not-found"),
 		"Txn.Commit":      commits(conflicts, func(_ scene, tx *app.Txn) error { return tx.Put(keyX, newValue) }),
 		"Txn.Delete":      commits(conflicts, func(_ scene, tx *app.Txn) error { return tx.Delete(keyX) }),
-		"Txn.DeleteRange": commits(conflicts, func(s scene, tx *app.Txn) error { return tx.DeleteRange(s, app.KeyRange{}) }),
+		"Txn.DeleteRange": commits(conflicts, func(s scene, tx *app.Txn) error { return tx.DeleteRange(s, app.AllKeys()) }),
 		"Txn.Insert": commits("key-exists/ok "+conflicts, func(_ scene, tx *app.Txn) error {
 			return tx.Insert(keyX, newValue)
 		}),

@@ -14,13 +14,21 @@ func (t *Target) expectDeleted(ctx context.Context, r app.KeyRange, err error) e
 	return then(err, func() error { return t.expectData(ctx, r, "", original) })
 }
 
+// deletable returns r in the form that deletions accept.
+func deletable(r app.KeyRange) app.KeyRange {
+	if len(r.Start) == 0 && len(r.End) == 0 {
+		return app.AllKeys()
+	}
+	return r
+}
+
 func deleteInTxn(ctx context.Context, t *Target, r app.KeyRange) error {
-	err := t.db.Update(ctx, func(ctx context.Context, tx *app.Txn) error { return tx.DeleteRange(ctx, r) })
+	err := t.db.Update(ctx, func(ctx context.Context, tx *app.Txn) error { return tx.DeleteRange(ctx, deletable(r)) })
 	return t.expectDeleted(ctx, r, err)
 }
 
 func deleteInBatches(ctx context.Context, t *Target, r app.KeyRange) error {
-	return t.expectDeleted(ctx, r, expectDone(t.db.DeleteRange(ctx, r)))
+	return t.expectDeleted(ctx, r, expectDone(t.db.DeleteRange(ctx, deletable(r))))
 }
 
 // maxRawBound is the length up to which TiKV accepts the bounds of a raw deletion, also in a keyspace
@@ -28,7 +36,7 @@ func deleteInBatches(ctx context.Context, t *Target, r app.KeyRange) error {
 const maxRawBound = 8<<10 - key.PrefixLen
 
 func deleteRaw(ctx context.Context, t *Target, r app.KeyRange) error {
-	err := t.resendingRaw().DeleteRange(ctx, r.Start, r.End)
+	err := t.resendingRaw().DeleteRange(ctx, deletable(r).Start, r.End)
 	if max(len(r.Start), len(r.End)) > maxRawBound && errors.Is(err, app.ErrTooLarge) {
 		return nil
 	}
@@ -46,7 +54,7 @@ func (t *Target) insist(remove func(*app.Admin) error) error {
 }
 
 func deleteVersions(ctx context.Context, t *Target, r app.KeyRange) error {
-	err := t.insist(func(a *app.Admin) error { return expectDone(a.DeleteRange(ctx, r)) })
+	err := t.insist(func(a *app.Admin) error { return expectDone(a.DeleteRange(ctx, deletable(r))) })
 	return t.expectDeleted(ctx, r, err)
 }
 
@@ -55,7 +63,7 @@ func destroy(ctx context.Context, t *Target, r app.KeyRange) error {
 	if err := t.CollectGarbage(ctx); err != nil {
 		return err
 	}
-	err := t.insist(func(a *app.Admin) error { return a.DestroyRange(ctx, r, app.UnusedSince(t.collected)) })
+	err := t.insist(func(a *app.Admin) error { return a.DestroyRange(ctx, deletable(r), app.UnusedSince(t.collected)) })
 	return t.expectDeleted(ctx, r, err)
 }
 
