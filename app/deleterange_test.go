@@ -274,7 +274,7 @@ func TestDeleteRangeResumesAfterOutage(t *testing.T) {
 		withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 			putNumbered(t, db, 200)
 			requests, items, calls := 0, 0, 0
-			rest := []KeyRange{{}}
+			rest := []KeyRange{AllKeys()}
 			for ; len(rest) > 0; calls++ {
 				requests = 0
 				c.setBehavior(func(r ports.Request) behavior {

@@ -180,9 +180,9 @@ func (r *result) checkScan(data map[string]string) string {
 		want = want[:min(len(want), s.limit)]
 	}
 	switch {
-	case s.invertedRange() && errors.Is(r.err, app.ErrMisuse):
+	case s.invalidRange() && errors.Is(r.err, app.ErrMisuse):
 		return ""
-	case s.invertedRange() && r.err == nil:
+	case s.invalidRange() && r.err == nil:
 		return "the range ends before it starts"
 	case r.err != nil:
 		if wrong := r.checkError(); wrong != "" {

@@ -20,7 +20,7 @@ func (ck *checker) checkDeleteRange(r *result) string {
 		touched := slices.ContainsFunc(keysOf(ck.player), func(k string) bool {
 			return r.step.covers(k) && ck.touchedByOthers(0, 0, k)
 		})
-		if r.step.invertedRange() && errors.Is(r.err, app.ErrMisuse) || touched && errors.Is(r.err, app.ErrUnavailable) {
+		if r.step.invalidRange() && errors.Is(r.err, app.ErrMisuse) || touched && errors.Is(r.err, app.ErrUnavailable) {
 			return ck.checkRangeReport(r)
 		}
 		if wrong := r.checkError(); wrong != "" {

@@ -219,7 +219,7 @@ func (r *result) checkWrites(writes map[string]write, after int) string {
 	if !slices.Equal(r.writes, want) {
 		return fmt.Sprintf("%q, not %q", r.writes, want)
 	}
-	return r.checkMisuse(r.step.invertedRange())
+	return r.checkMisuse(r.step.invalidRange())
 }
 
 func (tx *txnModel) mark(r *result) string {

@@ -73,8 +73,8 @@ func (ck *rawChecker) checkCall(r *result) string {
 	}
 	if s.verb == "scan" || s.verb == "delete-range" {
 		switch misuse := errors.Is(r.err, app.ErrMisuse); {
-		case s.invertedRange() != misuse:
-			return fmt.Sprintf("%v; the range ends before it starts: %v", r.err, s.invertedRange())
+		case s.invalidRange() != misuse:
+			return fmt.Sprintf("%v; the range is invalid: %v", r.err, s.invalidRange())
 		case misuse:
 			return ""
 		}

@@ -119,10 +119,10 @@ func (s *step) keyRange() app.KeyRange {
 	return app.KeyRange{Start: []byte(start), End: []byte(end)}
 }
 
-// invertedRange reports whether the step's range ends before it starts.
-func (s *step) invertedRange() bool {
+// invalidRange reports whether the step's range ends before it starts, or is that of a deletion without bounds.
+func (s *step) invalidRange() bool {
 	start, end := s.bounds()
-	return end != "" && start > end
+	return end != "" && start > end || s.verb == "delete-range" && start == "" && end == ""
 }
 
 // narrowed returns the step's range after the options from, after and before are applied.

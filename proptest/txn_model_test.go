@@ -163,7 +163,7 @@ func (tx *txnModel) undo(r *result) string {
 func (tx *txnModel) deleteRange(r *result, data map[string]string) string {
 	tx.hasRead = tx.hasRead || tx.readsSnapshot(r)
 	switch {
-	case r.err != nil && r.step.invertedRange() && errors.Is(r.err, app.ErrMisuse):
+	case r.err != nil && r.step.invalidRange() && errors.Is(r.err, app.ErrMisuse):
 		return ""
 	case r.err != nil:
 		return r.checkError()

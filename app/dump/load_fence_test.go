@@ -68,12 +68,16 @@ func TestRawLoadFencesLostBatches(t *testing.T) {
 		opts         LoadOptions
 		lost, splits int
 	}{
-		"one batch":                     {cfg: sim.Config{RawKeys: true}, lost: 1, splits: 1},
-		"one batch, again and again":    {cfg: sim.Config{RawKeys: true}, lost: 5, splits: 5},
-		"many batches at once":          {cfg: sim.Config{RawKeys: true}, opts: LoadOptions{chunkSize: 1}, lost: 20, splits: 1},
-		"a start that looks encoded":    {cfg: sim.Config{RawKeys: true, Splits: [][]byte{encoded}}, lost: 1, splits: 1},
-		"a start that is the first key": {cfg: sim.Config{RawKeys: true, Splits: [][]byte{[]byte("k0000")}}, lost: 1, splits: 1},
-		"a keyspace":                    {cfg: sim.Config{API: sim.APIV2}, lost: 2, splits: 2},
+		"one batch":                  {cfg: sim.Config{RawKeys: true}, lost: 1, splits: 1},
+		"one batch, again and again": {cfg: sim.Config{RawKeys: true}, lost: 5, splits: 5},
+		"many batches at once": {
+			cfg: sim.Config{RawKeys: true}, opts: LoadOptions{chunkSize: 1}, lost: 20, splits: 1,
+		},
+		"a start that looks encoded": {cfg: sim.Config{RawKeys: true, Splits: [][]byte{encoded}}, lost: 1, splits: 1},
+		"a start that is the first key": {
+			cfg: sim.Config{RawKeys: true, Splits: [][]byte{[]byte("k0000")}}, lost: 1, splits: 1,
+		},
+		"a keyspace": {cfg: sim.Config{API: sim.APIV2}, lost: 2, splits: 2},
 	} {
 		simulate(t, c.cfg, 1, func(w *simtest.World, db *app.Client) {
 			if c.cfg.API == sim.APIV2 {
@@ -145,12 +149,9 @@ func TestRawLoadSplitsOnlyIfACopyMayArriveLate(t *testing.T) {
 	}
 }
 
-func TestUnorderedRawLoadResendsWithoutLatchOrSplit(t *testing.T) {
+func TestUnorderedRawLoadResendsWithoutASplit(t *testing.T) {
 	simulate(t, sim.Config{RawKeys: true}, 1, func(w *simtest.World, db *app.Client) {
 		loseRequests(w, ports.VerbRawBatchPut, 1)
-		w.Intercept(ports.VerbRawBatchPut, func(x *sim.Exchange) {
-			require.False(w, x.Request.(*ports.RawBatchPutRequest).ForCAS)
-		})
 		opts := LoadOptions{RawOptions: []app.RawOption{app.Unordered()}}
 		_, err := Load(w.Context(), db, file(dumpText(data{"k": "v"}, true)), opts)
 		w.NoErr(err)

@@ -52,7 +52,7 @@ func TestFeedBlocksOnlyTheRemovalOfItsOwnKeys(t *testing.T) {
 		other.put(feedKey, must(s.db.Get(s.Context(), feedKey)))
 		s.NoErr(other.removeVersions(orders))
 
-		require.ErrorIs(s, s.removeVersions(app.KeyRange{}), app.ErrBlocked)
+		require.ErrorIs(s, s.removeVersions(app.AllKeys()), app.ErrBlocked)
 		s.NoErr(errorOf(s.db.Admin().IgnoringBackups().DeleteRange(s.Context(), orders)))
 	}, app.WithKeyspace("app"))
 }

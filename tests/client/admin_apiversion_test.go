@@ -65,7 +65,7 @@ func TestRangeJobsInAKeyspaceFailWithAPIVersion1(t *testing.T) {
 	t.Parallel()
 	for _, api := range []sim.API{sim.APIV1, sim.APIV1TTL} {
 		runAfterGC(t, api, func(ctx context.Context, a *app.Admin, _ *sim.World, unused, to ports.Timestamp) {
-			for _, r := range []app.KeyRange{adminRange, {}} {
+			for _, r := range []app.KeyRange{adminRange, app.AllKeys()} {
 				requireWrongAPIVersion(t, errorOf(a.DeleteRange(ctx, r)))
 				requireWrongAPIVersion(t, errorOf(a.Flashback(ctx, r, to, discardJob)))
 				requireWrongAPIVersion(t, a.DestroyRange(ctx, r))
@@ -158,7 +158,7 @@ func TestRangeJobsWithoutAKeyspaceReachOnlyTiDBsKeys(t *testing.T) {
 			}
 		}
 		for _, r := range []app.KeyRange{
-			{}, {Start: b("user/5")}, {Start: b("tmp/")}, keyRange("log/", "log0"), keyRange("m", "u"),
+			app.AllKeys(), {Start: b("user/5")}, {Start: b("tmp/")}, keyRange("log/", "log0"), keyRange("m", "u"),
 			keyRange("t1", "u\x00"), app.PrefixRange(b("x\x00\x00\x07")), app.PrefixRange(b("x\x00\x00\x09")),
 		} {
 			for i, err := range callAll(r) {

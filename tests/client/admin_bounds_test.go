@@ -28,7 +28,7 @@ func TestAdminDeleteRangeDeletesExactlyItsRange(t *testing.T) {
 		{"d0\x00", "d1\x00", 1, "a0 c0 c4 c5 d0 d2 d5 z"},
 		{"c5", "d5", 2, "a0 c0 c4 d5 z"},
 		{"a", "z", 4, "z"},
-		{"", "", 4, ""},
+		{"\x00", "", 4, ""},
 	} {
 		c.must(func(ctx context.Context) error {
 			report, err := c.db.Admin().DeleteRange(ctx, keyRange(tt.from, tt.to))

@@ -70,7 +70,7 @@ func TestAdminDeleteRangeCrossesRawBoundaries(t *testing.T) {
 	require.Equal(t, "a z", c.scan(app.KeysOnly()))
 
 	c.put(stranded + "=v")
-	for _, r := range []app.KeyRange{{}, app.SingleKey(b(stranded))} {
+	for _, r := range []app.KeyRange{app.AllKeys(), app.SingleKey(b(stranded))} {
 		report, err = deleteRange(r)
 		require.ErrorIs(t, err, app.ErrRejected)
 		require.Equal(t, []app.KeyRange{app.SingleKey(b(stranded))}, report.Rest)

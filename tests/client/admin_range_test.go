@@ -126,7 +126,7 @@ func checkNoOldKeys(ctx context.Context, db *app.Client, r app.KeyRange) error {
 func TestDestroyRangeIsBlockedUntilGCHasPassed(t *testing.T) {
 	t.Parallel()
 	cfg := sim.Config{Splits: keyList("c", "g")}
-	for _, r := range []app.KeyRange{keyRange("b", "k"), {}} {
+	for _, r := range []app.KeyRange{keyRange("b", "k"), app.AllKeys()} {
 		runTask(t, cfg, func(ctx context.Context, db *app.Client, task *sim.Task, _ *sim.World) {
 			for _, k := range []string{"a", "b", "d", "k"} {
 				require.NoError(t, put(ctx, db, k, "1"))
@@ -261,7 +261,7 @@ func TestDeleteRangeOnFullDisksNeedsTheOption(t *testing.T) {
 func TestDeleteRangeWithoutKeyspaceIsRejectedInAPIV2(t *testing.T) {
 	t.Parallel()
 	runTask(t, sim.Config{API: sim.APIV2}, func(ctx context.Context, db *app.Client, _ *sim.Task, _ *sim.World) {
-		for _, r := range []app.KeyRange{{}, app.PrefixRange([]byte("x"))} {
+		for _, r := range []app.KeyRange{app.AllKeys(), app.PrefixRange([]byte("x"))} {
 			_, err := db.Admin().DeleteRange(ctx, r)
 			require.ErrorIs(t, err, app.ErrRejected)
 			require.ErrorContains(t, err, "keys must be in a keyspace")

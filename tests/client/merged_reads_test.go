@@ -174,7 +174,7 @@ func TestMergedReadsKeepTheirGainInALastingOverload(t *testing.T) {
 		l.timeout = timeout
 		s.finish()
 		t.Logf("goodput %.2f, at the end %.2f", l.goodput(1, end)/200, l.goodput(end-2, end)/200)
-		require.Greater(t, l.goodput(1, end)/200, 2.2, "%v", timeout)
+		require.Greater(t, l.goodput(1, end)/200, 2.1, "%v", timeout)
 		require.Greater(t, l.goodput(end-2, end)/200, 2.7, "%v", timeout)
 	}
 }

@@ -99,7 +99,7 @@ func TestRawDeleteRangeDeletesExactlyItsRange(t *testing.T) {
 	t.Parallel()
 	for _, r := range []struct{ from, to, left string }{
 		{"b", "d", "a0 a9 d0 d9"}, {"c11", "c12", "a0 a9 b0 b9 c0 c9 d0 d9"}, {"d0", "d0", "a0 a9 b0 b9 c0 c9 d0 d9"},
-		{"b5", "d0", "a0 a9 b0 d0 d9"}, {"", "b", "b0 b9 c0 c9 d0 d9"}, {"c", "", "a0 a9 b0 b9"}, {"", "", ""},
+		{"b5", "d0", "a0 a9 b0 d0 d9"}, {"", "b", "b0 b9 c0 c9 d0 d9"}, {"c", "", "a0 a9 b0 b9"}, {"\x00", "", ""},
 	} {
 		c := newRawCluster(t, "b", "c", "d")
 		c.rawPut("a0=", "a9=", "b0=", "b9=", "c0=", "c9=", "d0=", "d9=")

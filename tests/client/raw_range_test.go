@@ -281,7 +281,7 @@ func TestRawDeleteRangeCrossesABoundaryThatDirectlyFollowsAKey(t *testing.T) {
 	boundary[len(boundary)-1]++
 	require.True(t, c.w.Split(boundary))
 	for _, tt := range []struct{ from, to, left string }{
-		{"", "", ""}, {"b", "z", "a z"}, {"nnn", "", "a n"}, {"nnn", "nnn\x00", "a n o z"}, {"", "nnn", "nnn o z"},
+		{"\x00", "", ""}, {"b", "z", "a z"}, {"nnn", "", "a n"}, {"nnn", "nnn\x00", "a n o z"}, {"", "nnn", "nnn o z"},
 		{"nnn\x00", "", "a n nnn"},
 	} {
 		c.rawPut("a=v", "n=v", "nnn=v", "o=v", "z=v")

@@ -114,8 +114,10 @@ func TestDefaultTimeoutAppliesToEachEmptyRegion(t *testing.T) {
 			_, err := db.DeleteRange(ctx, app.AllKeys())
 			return err
 		},
-		"raw scan":         func(ctx context.Context, db *app.Client) error { return loopError(db.Raw().Scan(ctx)) },
-		"raw delete range": func(ctx context.Context, db *app.Client) error { return db.Raw().DeleteRange(ctx, []byte{0}, nil) },
+		"raw scan": func(ctx context.Context, db *app.Client) error { return loopError(db.Raw().Scan(ctx)) },
+		"raw delete range": func(ctx context.Context, db *app.Client) error {
+			return db.Raw().DeleteRange(ctx, []byte{0}, nil)
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := simtest.Try(t, sim.Config{}, 1, func(w *simtest.World, _ *app.Client) {

@@ -371,3 +371,20 @@ func (r Raw) SwapAfterRead(
 		r.put(family, req.Key, req.Value, req.TTL)
 	}
 }
+
+// TakesNoLatch reports whether a request is a raw write that takes no latch. It is proposed without a prior read.
+func TakesNoLatch(req ports.Request) bool {
+	switch q := req.(type) {
+	case *ports.RawPutRequest:
+		return !q.ForCAS
+	case *ports.RawBatchPutRequest:
+		return !q.ForCAS
+	case *ports.RawDeleteRequest:
+		return !q.ForCAS
+	case *ports.RawBatchDeleteRequest:
+		return !q.ForCAS
+	case *ports.RawDeleteRangeRequest:
+		return true
+	}
+	return false
+}

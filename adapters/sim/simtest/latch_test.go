@@ -17,8 +17,10 @@ var removals = map[string]struct {
 }{
 	"delete":       {true, func(ctx context.Context, r *app.Raw) error { return r.Delete(ctx, keyX) }},
 	"batch delete": {true, func(ctx context.Context, r *app.Raw) error { return r.BatchDelete(ctx, bothKeys) }},
-	"unordered":    {false, func(ctx context.Context, r *app.Raw) error { return r.With(app.Unordered()).Delete(ctx, keyX) }},
-	"range":        {false, func(ctx context.Context, r *app.Raw) error { return r.DeleteRange(ctx, keyX, []byte("z")) }},
+	"unordered": {false, func(ctx context.Context, r *app.Raw) error {
+		return r.With(app.Unordered()).Delete(ctx, keyX)
+	}},
+	"range": {false, func(ctx context.Context, r *app.Raw) error { return r.DeleteRange(ctx, keyX, []byte("z")) }},
 }
 
 // cancelBesideSwap returns a test whose outcome is "lost" if a job outlives a removal that has succeeded.

@@ -18,7 +18,7 @@ func needsReadIndex(c *network.Call) bool { return !c.Header.StaleRead && takesS
 func (srv *Server) failsAtNewLeader(h *pendingRequest, f *ports.RegionFault) bool {
 	c := h.call
 	isNew := srv.Now() < srv.Regions.Find(c.Header.Region.ID).Established
-	if !isNew || !takesSnapshot(c.Request) || c.Header.StaleRead && h.term != 0 {
+	if !isNew || !takesSnapshot(c.Request) || c.Header.StaleRead && (h.term != 0 || !c.Verb.Proposes()) {
 		return false
 	}
 	*f = ports.RegionFault{Kind: ports.FaultStaleCommand}

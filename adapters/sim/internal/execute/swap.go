@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/tikvx/tikvx/adapters/sim/internal/region"
+	"github.com/tikvx/tikvx/adapters/sim/mvcc"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -37,7 +37,7 @@ func (srv *Server) orderSwaps(write ports.Request) {
 	for _, h := range srv.swaps {
 		switch swap := h.call.Request.(*ports.RawCompareAndSwapRequest); {
 		case !writesKey(write, swap.Key):
-		case !region.TakesNoLatch(write):
+		case !mvcc.TakesNoLatch(write):
 			h.swapRead = nil
 		case h.swapRead == nil:
 			h.swapRead = &ports.RawGetReply{}

@@ -127,7 +127,8 @@ func (e *serviceError) kind() failureKind {
 	case "NoSuchBucket", "NoSuchKey", "NoSuchUpload", "InvalidPart", "EntityTooSmall", "PreconditionFailed",
 		"ConditionalRequestConflict", "KMS.DisabledException":
 		return permanent
-	case "RequestTimeout", "IncompleteBody", "BadDigest", "OperationAborted", "KMS.ThrottlingException":
+	case "RequestTimeout", "RequestTimeTooSkewed", "IncompleteBody", "BadDigest", "OperationAborted",
+		"KMS.ThrottlingException":
 		return transient
 	}
 	switch e.status {
