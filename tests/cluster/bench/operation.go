@@ -45,6 +45,9 @@ var (
 		{"newest-get", service, []int{256}},
 		{"update", service, []int{32, 256}},
 		{"update-existing", service, []int{256}},
+		{"batch", service, []int{256}},
+		{"batch-16", service, []int{256}},
+		{"batch-counter", service, []int{256}},
 	}
 	rawOperations = []operation{
 		{"raw-get", workers, []int{1, 32, 256}},
@@ -52,6 +55,10 @@ var (
 		{"raw-put-unordered", workers, []int{1, 32, 256}},
 		{"raw-batchget-100", workers, []int{1, 32}},
 		{"raw-get", service, []int{32, 256}},
+		{"raw-put-default", service, []int{1, 32, 256}},
+		{"raw-put-hot", service, []int{256}},
+		{"raw-delete", service, []int{256}},
+		{"raw-put-16", service, []int{256}},
 	}
 	// limitOperations lists the operations that the minimal loop in tests/peer/limit supports.
 	limitOperations = []string{"snapshot-get", "txn-get", "txn-put-fast", "raw-get", "raw-put", "raw-put-unordered"}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -28,7 +29,9 @@ const (
 )
 
 // overloadGains has the targets for the goodput of an operation, as multiples of client-go's.
-var overloadGains = map[string]float64{"raw-get": 2, "view": 2, "view-16": 2, "update-existing": 1.5}
+var overloadGains = map[string]float64{
+	"raw-get": 2, "raw-put-default": 2, "view": 2, "view-16": 2, "update-existing": 1.5,
+}
 
 // compareOverload overloads clusters of its own with gets and with writes, and prints the results. If the flag -pd
 // names a cluster, it omits raw keys, which need a separate one.
@@ -60,7 +63,7 @@ func compareOverload(ctx context.Context, root string, programs []executable, o 
 	}
 	err := measure([]string{"snapshot-get", "view", "view-16", "txn-put-fast", "update-existing"})
 	if err == nil && o.pd == "" {
-		err = measure([]string{"raw-get"}, "-raw")
+		err = measure([]string{"raw-get", "raw-put-default"}, "-raw")
 	}
 	if err != nil {
 		return err
@@ -72,7 +75,7 @@ func compareOverload(ctx context.Context, root string, programs []executable, o 
 }
 
 // measureOverload measures one operation. Each round measures the capacity anew, since the machine's speed changes.
-// The clients are tikvx, client-go, and tikvx without merged reads.
+// The clients are tikvx, client-go, and tikvx without merged requests.
 func measureOverload(clients []*program, operation string, o options) (row, error) {
 	var measured [2][]metrics
 	length := time.Duration(overloadStretch * o.seconds * float64(time.Second))
@@ -117,7 +120,7 @@ func printOverload(rows []row) {
 		fmt.Printf("| %s | %.0f | %.2f | %.2f | %.2f | %.1f | %.1f |\n", r.operation, r.ours.Capacity,
 			r.ours.EarlyGoodput, r.ours.Goodput, r.peer.Goodput, r.ours.Connections, r.peer.Connections)
 		minGoodput := minGetGoodput
-		if r.operation == "txn-put-fast" || r.operation == "update-existing" {
+		if strings.Contains(r.operation, "put") || r.operation == "update-existing" {
 			minGoodput = minWriteGoodput
 		}
 		minGoodput = max(minGoodput, overloadGains[r.operation]*r.peer.Goodput)

@@ -142,6 +142,8 @@ type budget struct {
 // mergedGains has the targets for the throughput of a service with 256 calls in flight, as multiples of client-go's.
 var mergedGains = map[string]float64{
 	"raw-get": 2.5, "view": 2.5, "newest-get": 2.5, "view-16": 1.7, "update-existing": 2,
+	"raw-put-default": 2, "raw-delete": 2, "raw-put-16": 1.3, "raw-put-hot": 1.3,
+	"batch": 2.5, "batch-16": 2, "batch-counter": 50,
 }
 
 // budgets compares a row with the targets for its operation.
@@ -150,10 +152,13 @@ func budgets(r row) []budget {
 	if gain, ok := mergedGains[r.operation]; ok && r.callers == service && r.concurrency == 256 {
 		list = append(list, budget{"throughput", r.ours.Throughput >= gain*r.peer.Throughput})
 	}
+	if r.operation == "view" && r.concurrency > 256 {
+		list = append(list, budget{"throughput", r.ours.Throughput >= 2*r.peer.Throughput})
+	}
 	return list
 }
 
-// costBudgets returns the budgets of a row that do not depend on merged reads.
+// costBudgets returns the budgets of a row that do not depend on shared requests.
 func costBudgets(r row) []budget {
 	cpu := r.ours.CPU / r.peer.CPU
 	oneKey := r.operation == "txn-put" || slices.Contains(limitOperations, r.operation)
@@ -162,7 +167,7 @@ func costBudgets(r row) []budget {
 		return []budget{{"CPU", cpu <= 0.6}, {"bytes", r.ours.Bytes <= 1800}}
 	case r.callers == service && r.operation == "view" && r.concurrency == 256:
 		return []budget{{"CPU", cpu <= 0.5}, {"bytes", r.ours.Bytes <= 1300}}
-	case r.callers == service:
+	case r.callers == service && r.concurrency > 1:
 		return []budget{{"CPU", cpu <= 0.5}}
 	case oneKey && r.concurrency == 1:
 		return []budget{

@@ -23,14 +23,14 @@ func main() {
 	raw := flag.Bool("raw", false, "the cluster has raw keys")
 	metrics := flag.Bool("metrics", false, "record Prometheus metrics, as client-go always does")
 	spread := flag.Bool("spread", false, "use tikvx.WithSpreadConnections")
-	unmerged := flag.Bool("unmerged", false, "use tikvx.WithoutMergedReads")
+	unmerged := flag.Bool("unmerged", false, "use tikvx.WithoutMergedReads and WithoutMergedWrites")
 	flag.Parse()
 	var options []tikvx.ClientOption
 	if *metrics {
 		options = append(options, tikvx.WithHooks(prometheus.New()))
 	}
 	if *unmerged {
-		options = append(options, tikvx.WithoutMergedReads())
+		options = append(options, tikvx.WithoutMergedReads(), tikvx.WithoutMergedWrites())
 	}
 	if *spread {
 		options = append(options, tikvx.WithSpreadConnections())
@@ -58,7 +58,7 @@ func serve(pd, profile string, plan []byte, raw bool, options []tikvx.ClientOpti
 	}
 	defer stop()
 	if raw {
-		return measure.Serve(ctx, rawProgram(db.Raw(), dials), os.Stdin, os.Stdout)
+		return measure.Serve(ctx, rawProgram(db, dials), os.Stdin, os.Stdout)
 	}
 	return measure.Serve(ctx, measure.Program{
 		Load:      func(ctx context.Context) error { return load(ctx, db, measure.LoadedKeys()) },

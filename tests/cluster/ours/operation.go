@@ -32,11 +32,7 @@ func loadSpread(ctx context.Context, db *tikvx.Client, keys measure.Loaded) erro
 	if _, err := db.Get(ctx, keys[len(keys)-1]); !errors.Is(err, tikvx.ErrNotFound) {
 		return err
 	}
-	var splits [][]byte
-	for i := range measure.SpreadRegions {
-		splits = append(splits, keys[i*len(keys)/measure.SpreadRegions])
-	}
-	if _, err := db.Admin().SplitRegions(ctx, splits); err != nil {
+	if _, err := db.Admin().SplitRegions(ctx, keys.Bounds()); err != nil {
 		return err
 	}
 	return load(ctx, db, keys)
@@ -48,6 +44,7 @@ func prepare(ctx context.Context, db *tikvx.Client, name string, plan []byte) (m
 		return nil, err
 	}
 	keys := measure.LoadedKeys()
+	update := func(ctx context.Context, fn txnFunc) error { return db.Update(ctx, fn) }
 	switch name {
 	case "snapshot-get":
 		return func(ctx context.Context, random *rand.Rand, _ int) error {
@@ -71,9 +68,16 @@ func prepare(ctx context.Context, db *tikvx.Client, name string, plan []byte) (m
 	case "newest-get":
 		return newestGetOperation(db, keys), nil
 	case "update":
-		return updateOperation(db, measure.OwnPair), nil
+		return updateOperation(update, measure.OwnPair), nil
 	case "update-existing":
-		return updateOperation(db, keys.Pairs()), nil
+		return updateOperation(update, keys.Pairs()), nil
+	case "batch":
+		return updateOperation(db.Batch, keys.Pairs()), nil
+	case "batch-16":
+		spread := measure.SpreadKeys()
+		return updateOperation(db.Batch, spread.SpreadPairs()), loadSpread(ctx, db, spread)
+	case "batch-counter":
+		return counterOperation(db), nil
 	case "txn-put":
 		return putOperation(db, measure.Value(), tikvx.TwoPhaseOnly()), nil
 	case "txn-put-fast":
@@ -92,21 +96,26 @@ func prepare(ctx context.Context, db *tikvx.Client, name string, plan []byte) (m
 	case "coprocess-100":
 		return coprocessOperation(db, ts, plan), nil
 	case "scan-10000":
-		return func(ctx context.Context, _ *rand.Rand, _ int) error {
-			rows := 0
-			for _, err := range db.SnapshotAt(ts).Scan(ctx, tikvx.Range(measure.Key(0), measure.Key(measure.Keys))) {
-				if err != nil {
-					return err
-				}
-				rows++
-			}
-			if rows != measure.Keys {
-				return fmt.Errorf("%d rows", rows)
-			}
-			return nil
-		}, nil
+		return scanOperation(db, ts), nil
 	}
 	return nil, fmt.Errorf("unknown operation %q", name)
+}
+
+// scanOperation returns an operation that reads all loaded keys.
+func scanOperation(db *tikvx.Client, ts tikvx.Timestamp) measure.Operation {
+	return func(ctx context.Context, _ *rand.Rand, _ int) error {
+		rows := 0
+		for _, err := range db.SnapshotAt(ts).Scan(ctx, tikvx.Range(measure.Key(0), measure.Key(measure.Keys))) {
+			if err != nil {
+				return err
+			}
+			rows++
+		}
+		if rows != measure.Keys {
+			return fmt.Errorf("%d rows", rows)
+		}
+		return nil
+	}
 }
 
 // newestGetOperation returns an operation that reads the newest value of one key.
@@ -127,12 +136,29 @@ func viewOperation(db *tikvx.Client, keys measure.Loaded) measure.Operation {
 	}
 }
 
+type txnFunc = func(context.Context, *tikvx.Txn) error
+
+// counterOperation returns an operation that increments one counter.
+func counterOperation(db *tikvx.Client) measure.Operation {
+	key := measure.HotKey()
+	return func(ctx context.Context, _ *rand.Rand, _ int) error {
+		return db.Batch(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
+			value, err := tx.Get(ctx, key)
+			if err != nil && !errors.Is(err, tikvx.ErrNotFound) {
+				return err
+			}
+			return tx.Put(key, measure.Incremented(value))
+		})
+	}
+}
+
 // updateOperation returns an operation that reads and writes two keys per transaction.
-func updateOperation(db *tikvx.Client, pairs measure.PairSource) measure.Operation {
+func updateOperation(run func(context.Context, txnFunc) error, pairs measure.PairSource) measure.Operation {
 	value := measure.Value()
 	return func(ctx context.Context, random *rand.Rand, worker int) error {
-		return db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
-			for _, key := range pairs(random, worker) {
+		pair := pairs(random, worker)
+		return run(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
+			for _, key := range pair {
 				if _, err := tx.Get(ctx, key); err != nil && !errors.Is(err, tikvx.ErrNotFound) {
 					return err
 				}

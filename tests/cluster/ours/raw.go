@@ -10,7 +10,8 @@ import (
 )
 
 // rawProgram returns the operations on raw keys.
-func rawProgram(raw *tikvx.Raw, dials *measure.Dials) measure.Program {
+func rawProgram(db *tikvx.Client, dials *measure.Dials) measure.Program {
+	raw, spread, hot := db.Raw(), measure.SpreadKeys(), measure.HotKey()
 	keys, value := measure.LoadedKeys(), measure.Value()
 	put := func(view *tikvx.Raw) measure.Operation {
 		return func(ctx context.Context, random *rand.Rand, worker int) error {
@@ -24,6 +25,14 @@ func rawProgram(raw *tikvx.Raw, dials *measure.Dials) measure.Program {
 		},
 		"raw-put":           put(raw),
 		"raw-put-unordered": put(raw.With(tikvx.Unordered())),
+		"raw-put-default":   put(raw),
+		"raw-put-16": func(ctx context.Context, random *rand.Rand, _ int) error {
+			return raw.Put(ctx, spread.One(random), value)
+		},
+		"raw-put-hot": func(ctx context.Context, _ *rand.Rand, _ int) error { return raw.Put(ctx, hot, value) },
+		"raw-delete": func(ctx context.Context, random *rand.Rand, worker int) error {
+			return raw.Delete(ctx, measure.OwnKey(random, worker))
+		},
 		"raw-batchget-100": func(ctx context.Context, random *rand.Rand, _ int) error {
 			_, err := raw.BatchGet(ctx, keys.Batch(random))
 			return err
@@ -38,9 +47,13 @@ func rawProgram(raw *tikvx.Raw, dials *measure.Dials) measure.Program {
 			}
 			return raw.BatchPut(ctx, pairs)
 		},
-		Prepare: func(_ context.Context, name string) (measure.Operation, error) {
+		Prepare: func(ctx context.Context, name string) (measure.Operation, error) {
 			if operations[name] == nil {
 				return nil, fmt.Errorf("unknown operation %q", name)
+			}
+			if name == "raw-put-16" {
+				_, err := db.Admin().Raw().SplitRegions(ctx, spread.Bounds())
+				return operations[name], err
 			}
 			return operations[name], nil
 		},

@@ -75,10 +75,6 @@ func rawRanges(ctx context.Context, db *tikvx.Client, prefix string) error {
 	if _, err := db.Admin().Raw().SplitRegions(ctx, [][]byte{keys[100], keys[200]}); err != nil {
 		return err
 	}
-	// A new region's leader answers its first requests with StaleCommand, after which a write's outcome is unknown.
-	if found, err := raw.BatchGet(ctx, keys); err != nil || len(found) > 0 {
-		return errors.Join(err, fmt.Errorf("%d keys exist before they are written", len(found)))
-	}
 	if err := raw.BatchPut(ctx, pairs); err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"os"
+	"sync"
 
 	"github.com/pingcap/log"
 	tikverr "github.com/tikv/client-go/v2/error"
@@ -64,7 +65,7 @@ func prepare(client *txnkv.Client, name string, plan []byte) (measure.Operation,
 		return nil, err
 	}
 	keys := measure.LoadedKeys()
-	if name == "view-16" {
+	if name == "view-16" || name == "batch-16" {
 		keys = measure.SpreadKeys()
 	}
 	switch name {
@@ -87,8 +88,12 @@ func prepare(client *txnkv.Client, name string, plan []byte) (measure.Operation,
 		}, nil
 	case "update":
 		return updateOperation(client, measure.OwnPair), nil
-	case "update-existing":
+	case "update-existing", "batch":
 		return updateOperation(client, keys.Pairs()), nil
+	case "batch-16":
+		return updateOperation(client, keys.SpreadPairs()), nil
+	case "batch-counter":
+		return counterOperation(client), nil
 	case "txn-put":
 		return putOperation(client, func(*transaction.KVTxn, []byte) error { return nil }), nil
 	case "txn-put-fast":
@@ -173,6 +178,30 @@ func updateOperation(client *txnkv.Client, pairs measure.PairSource) measure.Ope
 			if err := tx.Set(key, value); err != nil {
 				return err
 			}
+		}
+		return tx.Commit(ctx)
+	}
+}
+
+// counterOperation returns an operation that increments one counter. The callers take turns by a mutex, which is faster
+// than conflicts or locks.
+func counterOperation(client *txnkv.Client) measure.Operation {
+	key := measure.HotKey()
+	var turn sync.Mutex
+	return func(ctx context.Context, _ *rand.Rand, _ int) error {
+		turn.Lock()
+		defer turn.Unlock()
+		tx, err := client.Begin()
+		if err != nil {
+			return err
+		}
+		enableFastCommit(tx)
+		entry, err := tx.Get(ctx, key)
+		if err != nil && !tikverr.IsErrNotFound(err) {
+			return err
+		}
+		if err := tx.Set(key, measure.Incremented(entry.Value)); err != nil {
+			return err
 		}
 		return tx.Commit(ctx)
 	}

@@ -13,6 +13,7 @@ import (
 // rawProgram returns the operations on raw keys.
 func rawProgram(raw *rawkv.Client, dials *measure.Dials) measure.Program {
 	keys, value := measure.LoadedKeys(), measure.Value()
+	spread, hot := measure.SpreadKeys(), measure.HotKey()
 	put := func(ctx context.Context, random *rand.Rand, worker int) error {
 		return raw.Put(ctx, measure.OwnKey(random, worker), value)
 	}
@@ -23,6 +24,14 @@ func rawProgram(raw *rawkv.Client, dials *measure.Dials) measure.Program {
 		},
 		"raw-put":           put,
 		"raw-put-unordered": put,
+		"raw-put-default":   put,
+		"raw-put-16": func(ctx context.Context, random *rand.Rand, _ int) error {
+			return raw.Put(ctx, spread.One(random), value)
+		},
+		"raw-put-hot": func(ctx context.Context, _ *rand.Rand, _ int) error { return raw.Put(ctx, hot, value) },
+		"raw-delete": func(ctx context.Context, random *rand.Rand, worker int) error {
+			return raw.Delete(ctx, measure.OwnKey(random, worker))
+		},
 		"raw-batchget-100": func(ctx context.Context, random *rand.Rand, _ int) error {
 			_, err := raw.BatchGet(ctx, keys.Batch(random))
 			return err

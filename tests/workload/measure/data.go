@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"sync/atomic"
 )
 
@@ -59,9 +60,34 @@ func (l Loaded) Batch(random *rand.Rand) [][]byte {
 type PairSource func(random *rand.Rand, worker int) [2][]byte
 
 // Pairs returns a source of adjacent loaded keys. It takes them in turn, so that concurrent updates do not conflict.
-func (l Loaded) Pairs() PairSource {
+func (l Loaded) Pairs() PairSource { return l.pairsBy(1) }
+
+// SpreadPairs is like Pairs, but consecutive pairs of [SpreadKeys] lie in different regions.
+func (l Loaded) SpreadPairs() PairSource {
+	const pairsInRegion = 313 // rounded to a prime, so that all pairs get their turn
+	return l.pairsBy(pairsInRegion)
+}
+
+func (l Loaded) pairsBy(step int64) PairSource {
 	var turn atomic.Int64
-	return func(*rand.Rand, int) [2][]byte { return [2][]byte(l[2*(turn.Add(1)%int64(len(l)/2)):]) }
+	return func(*rand.Rand, int) [2][]byte { return [2][]byte(l[2*(turn.Add(step)%int64(len(l)/2)):]) }
+}
+
+// Bounds returns the first key of each of [SpreadRegions] equal parts.
+func (l Loaded) Bounds() (bounds [][]byte) {
+	for i := range SpreadRegions {
+		bounds = append(bounds, l[i*len(l)/SpreadRegions])
+	}
+	return bounds
+}
+
+// HotKey returns the key that all workers write.
+func HotKey() []byte { return []byte("put/hot") }
+
+// Incremented returns the next value of a counter, which may be empty.
+func Incremented(value []byte) []byte {
+	n, _ := strconv.Atoi(string(value))
+	return strconv.AppendInt(nil, int64(n)+1, 10)
 }
 
 // OwnKey returns a random key that only this worker writes, so that the benchmark has no write conflicts.
