@@ -2,6 +2,7 @@ package sm
 
 import (
 	"strconv"
+	"time"
 
 	"github.com/tikvx/tikvx/ports"
 )
@@ -155,6 +156,8 @@ type Failure struct {
 	KeyError *ports.KeyError `fp:"shared"`
 	// Refusal is set for FailRefused. No machine's behaviour depends on its content.
 	Refusal *Admission `fp:"-"`
+	// Limit is set for a FailTxnTooOld that the caller's own limit on the transaction's duration has caused.
+	Limit time.Duration
 	// Text is a short message written by this client. It contains no keys.
 	Text string
 }
@@ -184,5 +187,6 @@ func (f *Failure) Fingerprint(x *Hash) {
 	f.History.Fingerprint(x)
 	f.Wait.Fingerprint(x)
 	x.KeyError(f.KeyError)
+	x.Int(int(f.Limit))
 	x.Text(f.Text)
 }

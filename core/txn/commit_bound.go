@@ -23,7 +23,8 @@ func (t *commonParams) outlived(env *sm.Env) bool { return env.Clock.TS > t.late
 // tooLate returns the failure of a transaction that cannot meet [Params].Within.
 func (t *commonParams) tooLate() sm.Failure {
 	return sm.Failure{
-		Code: sm.FailTxnTooOld, Text: "it had to commit within " + t.within.String() + " of its start (CommitWithin)",
+		Code: sm.FailTxnTooOld, Limit: t.within,
+		Text: "it had to commit within " + t.within.String() + " of its start (CommitWithin)",
 	}
 }
 
