@@ -50,6 +50,11 @@ func (f *flashback) checkFeeds(ctx context.Context) error {
 // findFeeds returns the feeds of the keyspace that have a GC barrier.
 func (f *flashback) findFeeds(ctx context.Context) ([]feedrecord.Feed, error) {
 	c := f.admin.client
+	if f.settings.ignoresFeeds { // the result is optional, so the search must leave time for the job
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, min(c.settings.timeout, c.deadline(ctx).Sub(c.driver.Now()))/4)
+		defer cancel()
+	}
 	state, err := f.admin.gcState(ctx, f.op)
 	keys := barriers.FeedKeys(c.Keyspace(), state.Barriers)
 	if err != nil || len(keys) == 0 {
@@ -73,7 +78,7 @@ func (f *flashback) checkFeed(ctx context.Context, feed *feedrecord.Feed) error 
 		for _, err := range snapshot.Scan(ctx, rangeOption(r), KeysOnly()) {
 			if errors.Is(err, ErrConflict) { // a later version; see findsVersion
 				e := newError(f.op, ErrBlocked, "", "the flashback would restore a feed's "+harm+", so the feed would "+
-					"apply changes twice or miss them; choose a range that has both, or use IgnoreFeeds and rebuild the feed")
+					"apply changes twice or miss them; choose a range that has both, "+feedrecord.IgnoreAdvice)
 				e.Key = []byte(feed.Key)
 				return e
 			} else if err != nil {

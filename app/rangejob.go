@@ -16,10 +16,8 @@ import (
 type KeyRange = ports.KeyRange
 
 // PrefixRange returns the range of the keys that begin with prefix. An empty prefix gives a range without bounds,
-// which scans accept and deletions reject; see [AllKeys].
-func PrefixRange(prefix []byte) KeyRange {
-	return KeyRange{Start: bytes.Clone(prefix), End: key.PrefixEnd(prefix)}
-}
+// which scans accept. Deletions, flashbacks and loads reject it; see [AllKeys].
+func PrefixRange(prefix []byte) KeyRange { return key.PrefixRange(prefix) }
 
 // AllKeys returns the range of all keys, for the calls that delete a range. They reject a range without bounds with
 // [ErrMisuse], since it usually comes from an unset variable. The range starts at the lowest valid key, a zero byte.

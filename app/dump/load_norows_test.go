@@ -36,6 +36,11 @@ func TestInputWithoutRowsReplacesNothing(t *testing.T) {
 		require.ErrorIs(w, err, ErrFormat)
 		_, err = Load(w.Context(), db, file(elsewhere), LoadOptions{Replace: true, Range: app.PrefixRange([]byte("m"))})
 		require.NoError(w, err, "the range is empty already")
+		const lines = `{"key":"z","value":"1"}` + "\n"
+		_, err = Load(w.Context(), db, file(lines), LoadOptions{Replace: true, Range: app.PrefixRange([]byte("k"))})
+		require.ErrorIs(w, err, ErrFormat)
+		_, err = Load(w.Context(), db, file(dumpText(nil, false)), LoadOptions{Replace: true, Range: app.PrefixRange(nil)})
+		require.ErrorIs(w, err, app.ErrMisuse, "an unset prefix does not select the dump's whole range")
 		require.Equal(w, numbered(3), contents(w, db, false))
 	})
 }

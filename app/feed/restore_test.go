@@ -9,6 +9,8 @@ import (
 	"log/slog"
 	"os"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -461,4 +463,48 @@ func TestResumedFlashbackChecksFeedsAgain(t *testing.T) {
 		f.requireRefused(func() error { return errorOf(s.db.Admin().ResumeFlashback(s.Context(), job, save)) })
 		s.NoErr(errorOf(s.db.Admin().ResumeFlashback(s.Context(), job, save, app.IgnoreFeeds())))
 	})
+}
+
+// A service restarts its feed after each error, while a slow load restores the feed's key and its total.
+func TestRestoreBesideARunningFeed(t *testing.T) {
+	for _, opts := range []dump.LoadOptions{{Replace: true, Parallel: 1}, {Overwrite: true, Parallel: 1}} {
+		for _, names := range [][2]string{{"app/zfeed", "app/count"}, {"app/feed", "app/total"}} {
+			simulate(t, sim.Config{}, func(s *service) {
+				f := tally{service: s, key: names[0], totals: names[1:]}
+				fill := func(size int) {
+					for i := range 8 {
+						s.put(fmt.Append(nil, files, i), bytes.Repeat([]byte("x"), size))
+					}
+					s.NoErr(f.catchUp())
+				}
+				fill(20_000)
+				var file bytes.Buffer
+				must(dump.Write(s.Context(), s.db, &file, dump.WriteOptions{Range: prefix("app/")}))
+				fill(4)
+				s.Intercept(ports.VerbPrewrite, func(x *sim.Exchange) {
+					if x.Client == "loader" {
+						x.Delay(time.Second)
+					}
+				})
+				var loading sync.WaitGroup
+				var isLoaded atomic.Bool
+				loader := s.Client("loader")
+				loading.Go(func() {
+					defer isLoaded.Store(true)
+					s.NoErr(errorOf(dump.Load(s.Context(), loader, &file, opts)))
+				})
+				stops := 0
+				for ; !isLoaded.Load(); time.Sleep(100 * time.Millisecond) {
+					if err := f.catchUp(); err != nil {
+						require.ErrorIs(s, err, feed.ErrRetired)
+						stops++
+					}
+				}
+				loading.Wait()
+				require.Positive(s, stops)
+				s.NoErr(f.catchUp())
+				f.requireRight()
+			})
+		}
+	}
 }

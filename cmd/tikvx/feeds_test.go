@@ -58,7 +58,7 @@ func TestRestoresNameTheFeedThatBlocksThem(t *testing.T) {
 	} {
 		f.expect("", "put", "user/total", "1")
 		_, stderr := run(statusFailed, restore...)
-		require.Regexp(t, `the key of the feed is "feed/total"\n.*effects without its key.* --ignore-feeds `, stderr)
+		require.Regexp(t, `the key of the feed is "feed/total"\n.*effects without its key.* --ignore-feeds,`, stderr)
 		f.expect("1", "get", "user/total")
 		run(0, append(restore, "--ignore-feeds")...)
 		run(statusNotFound, "get", "user/total")

@@ -52,3 +52,14 @@ func AnyContains(ranges []ports.KeyRange, key []byte) bool {
 	}
 	return false
 }
+
+// PrefixRange returns the range of the keys that begin with prefix. Its Start is a copy, and is never nil.
+func PrefixRange(prefix []byte) ports.KeyRange {
+	return ports.KeyRange{Start: append([]byte{}, prefix...), End: PrefixEnd(prefix)}
+}
+
+// IsEmptyPrefix reports whether r is the [PrefixRange] of an empty prefix. The zero range has the same keys, but
+// selects them on purpose.
+func IsEmptyPrefix(r ports.KeyRange) bool {
+	return r.Start != nil && len(r.Start) == 0 && len(r.End) == 0
+}

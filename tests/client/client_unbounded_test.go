@@ -65,3 +65,13 @@ func TestDeletionsRejectARangeWithoutBounds(t *testing.T) {
 		})
 	}
 }
+
+func TestFlashbackRejectsAnEmptyPrefix(t *testing.T) {
+	simtest.Run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+		to, err := db.Timestamp(w.Context())
+		w.NoErr(err)
+		_, err = db.Admin().Flashback(w.Context(), tikvx.PrefixRange(nil), to, discardJob)
+		require.ErrorIs(w, err, tikvx.ErrMisuse)
+		w.NoErr(errorOf(db.Admin().Flashback(w.Context(), tikvx.KeyRange{}, to, discardJob)))
+	})
+}

@@ -7,6 +7,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
+// IgnoreAdvice ends the error of a restore that would separate a feed from its effects.
+const IgnoreAdvice = "or use IgnoreFeeds, and rebuild the feed unless the keys only share a prefix with its effects"
+
 // Feed says where a feed's key, range and effects lie. Its JSON form is a feed's entry in a dump or a segment.
 type Feed struct {
 	Key Key `json:"key_hex"`

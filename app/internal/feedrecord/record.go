@@ -14,6 +14,9 @@ import (
 // Version is the version of both formats.
 const Version = 1
 
+// Restoring stands in for a record while a load restores the feed. No release runs a feed with this value.
+const Restoring = `{"tikvx_feed_restoring":1}`
+
 // Record is the value of a feed's key. It cannot get further members, because earlier releases would reject it.
 type Record struct {
 	Version int `json:"tikvx_feed"`
