@@ -200,6 +200,7 @@ func TestCommitSucceedsAfterErrorsThatWereNotIgnored(t *testing.T) {
 			closed := tx.Iterator(ctx, app.Limit(0))
 			require.False(w, closed.Next())
 			require.Error(w, closed.Close())
+			require.Error(w, closed.Err())
 
 			next, stop := iter.Pull2(tx.Scan(ctx, app.Limit(0)))
 			defer stop()
@@ -207,5 +208,18 @@ func TestCommitSucceedsAfterErrorsThatWereNotIgnored(t *testing.T) {
 			require.Error(w, err)
 			return tx.Put(b("k"), b("v"))
 		}))
+	})
+}
+
+func TestDeferredCloseDoesNotReceiveAnIteratorsError(t *testing.T) {
+	t.Parallel()
+	run(t, sim.Config{}, func(w *simtest.World, db *app.Client) {
+		err := db.Update(w.Context(), func(ctx context.Context, tx *app.Txn) error {
+			it := tx.Iterator(ctx, app.Limit(0))
+			defer it.Close()
+			require.False(w, it.Next())
+			return tx.Put(b("k"), b("v"))
+		})
+		require.ErrorIs(w, err, app.ErrMisuse)
 	})
 }
