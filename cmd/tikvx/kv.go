@@ -135,7 +135,9 @@ func delCommand(t *target) *cobra.Command {
 				}
 				return db.Update(ctx, write)
 			}
-			return t.run(cmd, job{raw: keys.raw, write: true, keys: tikvx.SingleKey(key), do: del, inTxn: write})
+			return t.run(cmd, job{
+				raw: keys.raw, write: true, deletes: true, keys: tikvx.SingleKey(key), do: del, inTxn: write,
+			})
 		},
 	}
 	keys.add(cmd)

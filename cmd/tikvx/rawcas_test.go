@@ -79,14 +79,14 @@ func TestAtomicFlagSelectsAtomicMode(t *testing.T) {
 }
 
 // Zero would mean that the key never expires.
-func TestRawTTLPrintsTheLastSecondAsOne(t *testing.T) {
+func TestRawTTLPrintsTheLastSecondAsAMillisecond(t *testing.T) {
 	w, err := sim.New(sim.Config{RawKeys: true})
 	require.NoError(t, err)
 	w.Intercept(ports.VerbRawGetKeyTTL, func(x *sim.Exchange) { x.Answer(&ports.RawGetKeyTTLReply{TTL: 1}) })
 	c, err := serve.Start(w, serve.Config{})
 	require.NoError(t, err)
 	defer c.Close()
-	cli{t: t, pd: c.PD()}.expect("1\n", "raw", "ttl", "k")
+	cli{t: t, pd: c.PD()}.expect("0.001\n", "raw", "ttl", "k")
 }
 
 func TestRawTTLPrintsSeconds(t *testing.T) {

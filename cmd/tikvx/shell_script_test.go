@@ -108,8 +108,9 @@ func TestWordsWithTwoReadingsAreRejected(t *testing.T) {
 	for want, words := range map[string][]string{
 		"looks like a Windows path": {
 			`C:\temp\new`, `"C:\temp\new"`, `c:\temp\x64`, `"dir=D:\a\b"`, `".\new folder"`, `%TEMP%\new`, `"\\nas\backup"`,
+			`C:\x64\bin`, `"C:\x86\tools"`, `"C:\a.txt"`,
 		},
-		"may be an escape or data":       {`CORP\tom`, `a\tb`, `logs\2024`},
+		"may be an escape or data":       {`CORP\tom`, `a\tb`, `logs\2024`, `build\x64\release`},
 		"invalid escape":                 {`C:\Users`},
 		"its quotes may be data":         {`name="ada"`, `name='ada'`, `{user1}:"first name"`, `user'1'`, `5"`},
 		"text follows the closing quote": {`"a"'b'`, `'{"name":"O'Brien"}'`},
@@ -148,6 +149,7 @@ func TestUnambiguousQuotesKeepTheirMeaning(t *testing.T) {
 	for word, want := range map[string]string{
 		`'it\'s'`: "it's", `'{"n":1}'`: `{"n":1}`, `"C:\\temp"`: `C:\temp`, `"a\tb"`: "a\tb", `a\x09b`: "a\tb",
 		`O'Brien's`: "O'Brien's", `dogs'`: "dogs'", `\x00\n`: "\x00\n", `C:\\temp`: `C:\temp`, `"Q:\n A"`: "Q:\n A",
+		`"Plan B:\nfoo"`: "Plan B:\nfoo", `"cd ..\nls"`: "cd ..\nls", `u:\x86\x00`: "u:\x86\x00",
 		`"Done.\nNext"`: "Done.\nNext", `C:\temp --value-format escaped`: "C:\temp",
 		`'C:\temp\new'`: `C:\temp\new`, `'\\nas\My Files'`: `\\nas\My Files`,
 		`'{"a":"\n\u00e9\"\\","b":"O\'Brien"}'`: `{"a":"\n\u00e9\"\\","b":"O'Brien"}`,

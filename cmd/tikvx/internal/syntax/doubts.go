@@ -8,16 +8,16 @@ import (
 )
 
 // pathRoot matches what precedes the first backslash of a Windows path: a drive, . or .., a variable, or a server.
-const pathRoot = `(?:^|[\s"=;])(?:[A-Za-z]:|\.\.?|%\w+%|\\\\[\w.$-]+)`
+const pathRoot = `(?:[A-Za-z]:|\.\.?|%\w+%|\\\\[\w.$-]+)`
 
 var (
 	// windowsPath matches a text with a path such as C:\Users.
-	windowsPath = regexp.MustCompile(pathRoot + `\\[^\\]`)
-	// escapedPath matches a text with a path whose first name reads as an escape, such as C:\temp. The submatch is the
-	// start of that escape.
-	escapedPath = regexp.MustCompile(pathRoot + `(\\[abfnrtv0-7])[\w\\]`)
-	// escapes matches the first two bytes of each escape.
-	escapes = regexp.MustCompile(`(?s)\\.`)
+	windowsPath = regexp.MustCompile(`(?:^|[\s"=;])` + pathRoot + `\\[^\\]`)
+	// escapedPath matches a text, a quoted string or a setting that begins with a path whose first name reads as an
+	// escape, such as C:\temp or C:\x86\tools. The submatch starts the first escape that is not hexadecimal.
+	escapedPath = regexp.MustCompile(`(?:^|["=])` + pathRoot + `(?:\\x64|\\x86)?(\\[abfnrtv0-7])[\w\\.]`)
+	// escapes matches the first two bytes of each escape, or the name of a folder that looks like an escape.
+	escapes = regexp.MustCompile(`(?s)\\x(?:64|86)\b|\\.`)
 )
 
 // doubtEscapes returns an error if the escapes of a word, as it was written, may have been meant as data. Double quotes
