@@ -91,13 +91,15 @@ var commands = map[string]requestBuilder{
 		}
 	},
 	"raw-batch-put": func(a *args) ([]byte, ports.Request) {
-		return a.pairs()[0].Key, &ports.RawBatchPutRequest{Pairs: a.pairs(), CF: a.text("cf")}
+		return a.pairs()[0].Key, &ports.RawBatchPutRequest{Pairs: a.pairs(), CF: a.text("cf"), ForCAS: a.has("for-cas")}
 	},
 	"raw-delete": func(a *args) ([]byte, ports.Request) {
 		return a.key("k"), &ports.RawDeleteRequest{Key: a.key("k"), CF: a.text("cf"), ForCAS: a.has("for-cas")}
 	},
 	"raw-batch-delete": func(a *args) ([]byte, ports.Request) {
-		return a.keys("keys")[0], &ports.RawBatchDeleteRequest{Keys: a.keys("keys"), CF: a.text("cf")}
+		return a.keys("keys")[0], &ports.RawBatchDeleteRequest{
+			Keys: a.keys("keys"), CF: a.text("cf"), ForCAS: a.has("for-cas"),
+		}
 	},
 	"raw-delete-range": func(a *args) ([]byte, ports.Request) {
 		return a.key("from"), &ports.RawDeleteRangeRequest{Range: a.keyRange(), CF: a.text("cf")}
