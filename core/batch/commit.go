@@ -70,7 +70,7 @@ func (b *Batch) Close(now ports.Instant) *Commit {
 }
 
 // validates reports whether the commit validates the reads of an accepted call.
-func (b *Batch) validates(c *Call) bool { return c.follows || b.config.Serializable }
+func (b *Batch) validates(c *Call) bool { return c.follows || c.hasTimestamp || b.config.Serializable }
 
 // within returns the shortest limit of the accepted runs, or 0.
 func (b *Batch) within() (limit time.Duration) {

@@ -61,7 +61,7 @@ func Pause(reason string, elapsed time.Duration) Spending {
 // fieldFor returns the field that accumulates the waits with the given reason.
 func (p *Pauses) fieldFor(reason string) *time.Duration {
 	switch reason {
-	case "txnRetry", "txnTurn":
+	case "txnRetry", "txnTurn", "batch":
 		return &p.Txns
 	case sm.PauseAdmission:
 		return &p.Admission
