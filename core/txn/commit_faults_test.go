@@ -22,7 +22,7 @@ func TestReportedOutcomeMatchesStoredData(t *testing.T) {
 	outcomes, modes, pessimistic := map[OutcomeKind]int{}, map[Mode]int{}, map[Mode]int{}
 	rapid.Check(t, func(t *rapid.T) {
 		for range 10 { // ten calls of Check would draw the same cases if the seed is fixed
-			c := runRandomCommit(t)
+			c := runRandomCommit(t, drawParams(t))
 			o := c.Outcome()
 			outcomes[o.Kind]++
 			switch {
@@ -70,8 +70,8 @@ func TestPrewriteAfterResolutionDoesNotCommit(t *testing.T) {
 
 func drawBatchBytes(t *rapid.T) int { return rapid.SampledFrom([]int{3, 100}).Draw(t, "batch") }
 
-func runRandomCommit(t *rapid.T) *Commit {
-	w := newCommitCluster(t, drawParams(t), drawBatchBytes(t))
+func runRandomCommit(t *rapid.T, p Params) *Commit {
+	w := newCommitCluster(t, p, drawBatchBytes(t))
 	w.Env.Knobs.MaxCommitAge = rapid.SampledFrom([]time.Duration{24 * time.Hour, 3 * time.Second}).Draw(t, "greatest age")
 	w.drawForeign()
 	w.dropCommitReplies = w.Draw(0, 7, "deaf") == 0

@@ -282,6 +282,9 @@ func (t *transition) commit(p txn.Params) {
 	if c.program.restartable {
 		p.Restartable, p.Began = true, currentTime
 	}
+	if c.program.shared {
+		p.Shared, p.FailOnLock, p.AbortAt = true, true, abortAt
+	}
 	if c.program.CommitWithin {
 		p.Within = commitWithin
 	}
@@ -327,14 +330,14 @@ func (t *transition) recordOutcome(m *txn.Commit) {
 func (t *transition) checkFailure(what string, f *sm.Failure) {
 	c := t.c
 	switch {
-	case !f.Failed(), c.canceled, c.late:
+	case !f.Failed(), c.canceled, c.late, f.Code == sm.FailDeadline && c.program.shared:
 	case f.Code == sm.FailAssertion && c.program.Bounds > 0 && c.history.bounds == c.program.Bounds:
 	case f.Code == sm.FailTxnTooOld:
 		t.recordTooOld()
 	case f.Code == sm.FailKeyExists && len(c.history.absent) > 0:
 	case f.Code == sm.FailConflict:
 		t.recordConflict()
-		if c.program.Serializable && c.history.sealed {
+		if c.program.Serializable && c.history.sealed || c.program.shared {
 			t.edge.gaveWayTo = f.Wait.Holder
 		}
 	case f.Code == sm.FailTxnAborted:

@@ -115,7 +115,12 @@ const (
 	ambiguousBackoff
 	// claimTimer ends the wait for another check of the same secondaries, whose claim has then expired.
 	claimTimer
+	// abortTimer makes a shared commit overdue.
+	abortTimer
 )
+
+// abortAt is the instant of an abortTimer, which no other timer has.
+const abortAt = deadline - 1
 
 func timerKindOf(name string) timerKind {
 	switch name {

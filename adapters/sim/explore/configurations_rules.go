@@ -252,7 +252,7 @@ func ruleConfigs(f suite) []Config {
 	all := slices.Concat(readScenarios(), failureScenarios(), sharedScenarios(), rerunScenarios(),
 		blindWriteScenarios(), pipelinedScenarios(), advanceScenarios(), unchangedScenarios(), boundScenarios(),
 		timeLimitScenarios(), probeScenarios(), secondariesScenarios(), claimScenarios(), starvationScenarios(),
-		blockingScenarios())
+		blockingScenarios(), batchScenarios())
 	for _, c := range all {
 		if f == short {
 			list = append(list, c.config(0))

@@ -242,7 +242,7 @@ func (c *client) checkTerminal(e *engine, expired bool) string {
 // checkUnexplainedFailure checks a call that failed although there was no fault, no operator and no expired lock. The
 // transaction then cannot have lost its locks. A write conflict requires another transaction that was not yet committed
 // at the read timestamp, or an unchanged entry that the call has found to be wrong. A serializable commit may also give
-// way to a lock that it cannot push, whose commit_ts it cannot know.
+// way to a lock that it cannot push, whose commit_ts it cannot know. A shared commit gives way to any live lock.
 func (x *Explorer) checkUnexplainedFailure(s *state, member int, e *edge) string {
 	existed := func(key string) bool { return s.engine.visible(key, e.to.start).exists() }
 	switch {
@@ -257,7 +257,8 @@ func (x *Explorer) checkUnexplainedFailure(s *state, member int, e *edge) string
 	}
 	for i := range x.config.Clients {
 		c := s.clients[i].client
-		rival := c.outcome != txn.Committed || c.commitTS > e.conflict || c.program.forbidsPushes() && c.start == e.gaveWayTo
+		blocked := (c.program.forbidsPushes() || e.to.program.shared) && c.start == e.gaveWayTo
+		rival := c.outcome != txn.Committed || c.commitTS > e.conflict || blocked
 		if i != member && c.phase != waiting && rival {
 			return ""
 		}

@@ -131,6 +131,8 @@ type Program struct {
 	BlockReaders bool
 	// restartable lets the commit abort once readers have starved it, as a commit of Update does.
 	restartable bool
+	// shared makes the commit that of a batch, which fails at a live lock, and may become overdue at any step.
+	shared bool
 	// conflictKey is the key on which an earlier run of a serializable program has failed, or "".
 	conflictKey string
 }

@@ -340,6 +340,8 @@ func (t *transition) perform(job int, e *sm.Effect) {
 			it.kind, it.timer = timerItem, timerKindOf(e.Pause)
 			if e.Tok == t.claimTok {
 				it.timer = claimTimer
+			} else if e.At == abortAt {
+				it.timer = abortTimer
 			}
 			c.items = append(c.items, it)
 		}
