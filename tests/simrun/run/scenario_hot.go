@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// One seed in hotSeeds also runs the hot reads, and another the hot writes.
+	// One seed in hotSeeds also runs the hot reads, another the hot writes, and a third the batches.
 	hotSeeds = 4
 	// hotPeriod is how long their tasks make calls.
 	hotPeriod = time.Second
@@ -31,6 +31,8 @@ func (r *Report) addHotScenarios(trace io.Writer) {
 	switch r.Seed % hotSeeds {
 	case 1:
 		r.addFindings(runHotWriteScenario(r.Seed, trace))
+	case 2:
+		r.addFindings(runBatchScenario(r.Seed, trace))
 	case 3:
 		r.addFindings(runHotReadScenario(r.Seed, trace))
 	}
