@@ -34,7 +34,8 @@ func (d data) pairs(rng ports.KeyRange) (pairs []ports.KV) {
 //
 //	ga  get a      sa  scan from a on    ?  fail if the last read has found a value
 //	pa  put a      ia  insert a          .  succeed if the last read has found a value
-//	da  delete a   la  lock a            t  get a timestamp      u  need a transaction of its own
+//	da  delete a   la  lock a            ,  succeed if it has found none
+//	t   get a timestamp                  u  need a transaction of its own
 type program string
 
 // result is what a function's caller learns. Its log has all reads.
@@ -58,7 +59,7 @@ func (p program) run(name string, tx transaction) (r result) {
 	last := ""
 	for word := range strings.FieldsSeq(string(p)) {
 		verb, k := word[0], int(word[len(word)-1]-'a')
-		if verb == '.' && last != "" {
+		if verb == '.' && last != "" || verb == ',' && last == "" {
 			break
 		}
 		switch verb {

@@ -44,7 +44,7 @@ func (sum *tally) search(t interface{ Fatalf(string, ...any) }, config batch.Con
 // Only b exists at first.
 var programs = []program{
 	"pa", "ga pa", "gb pa", "ga pb", "sa pc", "ia", "da", "gb la", "gb ga ? pa", "db", "ga . pa", "ga ia gb ib",
-	"ga db ib", "ia da pc", "t gb pc", "t gb", "sa", "u ga pa",
+	"ga db ib", "ia da pc", "t gb pc", "t gb", "sa", "u ga pa", "pc ga , ib",
 }
 
 func TestEveryOrderOfTwoCalls(t *testing.T) {
@@ -77,7 +77,7 @@ func TestEveryOrderOfThreeCalls(t *testing.T) {
 }
 
 func TestEveryOrderOfThreeDrawnCalls(t *testing.T) {
-	words := rapid.SampledFrom(strings.Fields("ga pa gb pb sa sb pc ia ib da db la lb ? . t"))
+	words := rapid.SampledFrom(strings.Fields("ga pa gb pb sa sb pc ia ib da db la lb ? . , t"))
 	functions := rapid.OneOf(rapid.SampledFrom(programs), rapid.Custom(func(t *rapid.T) program {
 		return program(strings.Join(rapid.SliceOfN(words, 1, 5).Draw(t, "words"), " "))
 	}))

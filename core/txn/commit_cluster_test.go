@@ -32,6 +32,8 @@ type commitCluster struct {
 	cancelled         bool
 	// mayBeUnknown is set if a request that can commit the transaction was lost, or the caller cancelled during one.
 	mayBeUnknown bool
+	// triedOnePhase is set once the commit has sent a one-phase prewrite.
+	triedOnePhase bool
 }
 
 // newCommitCluster prepares a commit in two regions, which have the pessimistic locks that the transaction holds.
@@ -73,12 +75,16 @@ func (w *commitCluster) inFlight() []*sm.Effect {
 
 // checkEffect checks that the stored data commits a transaction by the time that it is reported as committed, that a
 // commit_ts is less than MaxCommitAge after start_ts, that the primary is rolled back first, and that a rollback is
-// sent only when no commit of the transaction can still succeed.
+// sent only when no commit of the transaction can still succeed. A shared commit may use async commit only to continue
+// a one-phase commit.
 func (w *commitCluster) checkEffect(e *sm.Effect) {
 	if e.Kind == sm.EffectAnswer && w.c.Outcome().Kind == Committed {
 		require.NotZero(w.T, w.outcome(), "reported as committed, although another client could roll it back")
 	}
 	switch q := e.Request.(type) {
+	case *ports.PrewriteRequest:
+		w.triedOnePhase = w.triedOnePhase || q.TryOnePC
+		require.False(w.T, w.c.common.shared && q.UseAsyncCommit && !w.triedOnePhase, "a shared commit begins as async")
 	case *ports.CommitRequest:
 		age := ts.Sub(q.CommitTS, q.StartTS)
 		require.False(w.T, q.IsPrimary && age >= w.Env.Knobs.MaxCommitAge, "committed at an age of %v", age)

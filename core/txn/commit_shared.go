@@ -10,7 +10,8 @@ import (
 // keys:
 //
 //   - It starts no async commit, which may have succeeded once a prewrite gets no response. A one-phase commit has only
-//     one region, which all callers need.
+//     one region, which all callers need. It still continues as an async commit if that region splits while its request
+//     may have been applied.
 //   - It locks its primary before the keys of other regions. No client could remove their locks while the primary's
 //     region does not respond.
 //   - It aborts at [Params].AbortAt, or afterwards as soon as no request can commit it.
