@@ -65,6 +65,16 @@ var guarantees = []guarantee{
 		"TestCommitModeDependsOnSizeAndOptions",
 		"TestPessimisticTransactionsUseFastCommits",
 	}},
+	{"Each call is isolated", []string{
+		"core/batch/TestEveryOrderOfTwoCalls", "core/batch/TestEveryOrderOfThreeCalls",
+		"tests/simrun/run/TestBatchesShareCommitsUnderFaults", "TestBatchValidatesTheReadsOfACallThatFollowsAnother",
+		"TestBatchCallSeesTheCommitsBeforeIt",
+	}},
+	{"No result rests on uncommitted writes", []string{
+		"TestBatchCallReturnsNothingThatRestsOnAnAbortedWrite", "TestBatchIgnoresAPanicOverUncommittedWrites",
+	}},
+	{"Trouble stays with its call", []string{"TestBatchTroubleFailsNoOtherCall"}},
+	{"Calls share an outcome", []string{"TestBatchCallsShareAnUnknownOutcome", "TestBatchCallsKeepTheirOwnDeadlines"}},
 	{"Serializable", []string{
 		"TestSerializablePreventsWriteSkew", "TestAnomaliesOfEachIsolationLevel", "TestFailedValidationNamesTheRead",
 	}},
