@@ -338,7 +338,7 @@ func (t *transition) checkFailure(what string, f *sm.Failure) {
 	case f.Code == sm.FailConflict:
 		t.recordConflict()
 		if c.program.Serializable && c.history.sealed || c.program.shared {
-			t.edge.gaveWayTo = f.Wait.Holder
+			t.edge.gaveWayTo, t.edge.failsOnLock = f.Wait.Holder, c.program.shared
 		}
 	case f.Code == sm.FailTxnAborted:
 		// An abort is expected if the transaction has abandoned a primary. Another client that meets a lock under the former

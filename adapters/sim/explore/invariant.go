@@ -257,8 +257,8 @@ func (x *Explorer) checkUnexplainedFailure(s *state, member int, e *edge) string
 	}
 	for i := range x.config.Clients {
 		c := s.clients[i].client
-		blocked := (c.program.forbidsPushes() || e.to.program.shared) && c.start == e.gaveWayTo
-		rival := c.outcome != txn.Committed || c.commitTS > e.conflict || blocked
+		rival := c.outcome != txn.Committed || c.commitTS > e.conflict ||
+			(e.failsOnLock || c.program.forbidsPushes()) && c.start == e.gaveWayTo
 		if i != member && c.phase != waiting && rival {
 			return ""
 		}

@@ -43,8 +43,10 @@ type edge struct {
 	tooOld ports.Timestamp
 	// conflict is not 0 if a call has ended with a write conflict: see [view.horizon].
 	conflict ports.Timestamp
-	// gaveWayTo is the start_ts of the live transaction whose lock has made a serializable commit give up, or 0.
+	// gaveWayTo is the start_ts of the live transaction whose lock has made a commit give up, or 0.
 	gaveWayTo ports.Timestamp
+	// failsOnLock is set if that commit gives way to any live lock.
+	failsOnLock bool
 	// claimedAbsent lists the keys whose unchanged entries say that they are absent, and which the failed call has
 	// compared with the stores. [Touch] adds such an entry for a key that the program has not read, so it may be wrong.
 	claimedAbsent []string
