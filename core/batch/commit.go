@@ -133,7 +133,8 @@ type Result struct {
 // new calls, which could bring the same trouble.
 //
 // The calls that have caused the abort try again together after a backoff, and so do the others, at once. A single such
-// call runs alone. If the cause is not known, only the calls that follow another stay together.
+// call runs alone, or after a conflict soon does. If the cause is not known, only the calls that follow another
+// stay together.
 func (b *Batch) Finish(now ports.Instant, result *Result, random *sm.Rand) (retries []*Batch) {
 	calls := slices.DeleteFunc(slices.Clone(b.accepted), func(c *Call) bool { return c.state != Accepted })
 	if result.Outcome.Kind == txn.Aborted {
@@ -159,9 +160,12 @@ func (b *Batch) Finish(now ports.Instant, result *Result, random *sm.Rand) (retr
 func (b *Batch) regroup(now ports.Instant, calls []*Call, result *Result, random *sm.Rand) []*Batch {
 	failure, isSuspect := &result.Outcome.Failure, b.suspects(result)
 	isKnown := slices.ContainsFunc(calls, isSuspect)
+	isConflict := failure.Code == sm.FailConflict && result.Cause != nil
 	var suspects, others []*Call
 	for _, c := range calls {
-		if failure.Code != sm.FailConflict || result.Cause == nil || !c.hasWritten(result.Cause.Key) {
+		if isConflict {
+			c.contends, c.leaveAt = true, c.deadline
+		} else {
 			c.failures++
 		}
 		switch {
@@ -173,7 +177,9 @@ func (b *Batch) regroup(now ports.Instant, calls []*Call, result *Result, random
 			b.wake(c, Alone)
 		}
 	}
-	if len(suspects) == 1 {
+	if len(suspects) == 1 && isConflict {
+		suspects[0].failures++ // alone, it can wait for a lock
+	} else if len(suspects) == 1 {
 		b.wake(suspects[0], Alone)
 		suspects = nil
 	}
