@@ -55,7 +55,7 @@ func TestEffectsStayFine(t *testing.T) {
 	hash := func(i int) [32]byte { return sha256.Sum256(fmt.Append(nil, i)) }
 	for name, keyOf := range map[string]func(int) string{
 		"counter":     func(i int) string { return fmt.Sprintf("app/log/%08d", i) },
-		"time":        func(i int) string { return fmt.Sprint("app/log/", 1790000000000+i*1337) },
+		"time":        func(i int) string { return fmt.Sprint("app/log/", 1790000000000+int64(i)*1337) },
 		"random":      func(i int) string { return fmt.Sprintf("app/index/%s", hash(i)) },
 		"hexadecimal": func(i int) string { return fmt.Sprintf("app/index/%x", hash(i)) },
 		"ten indexes": func(i int) string { return fmt.Sprintf("app/%c-index/%x", 'a'+i%10*2, hash(i)) },

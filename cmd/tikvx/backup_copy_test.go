@@ -38,6 +38,7 @@ func serveBucket(t *testing.T) *s3mem.Backend {
 
 // newAgeKey returns a key, and its file as an editor on Windows saves it.
 func newAgeKey(t *testing.T) (key *age.X25519Identity, path string) {
+	//lint:ignore SA1019 existing backups have classic keys
 	key, err := age.GenerateX25519Identity()
 	require.NoError(t, err)
 	path = filepath.Join(t.TempDir(), "key.txt")
@@ -179,6 +180,7 @@ func TestBackupCopyMetrics(t *testing.T) {
 }
 
 func TestIdentityFileMayHaveAnyLineEnding(t *testing.T) {
+	//lint:ignore SA1019 existing backups have classic keys
 	identity, err := age.GenerateX25519Identity()
 	require.NoError(t, err)
 	var text string

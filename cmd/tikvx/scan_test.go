@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -102,15 +100,6 @@ func TestScanEverything(t *testing.T) {
 	u.expect(all.String(), "scan", "--all", "--keys-only")
 	u.expect(all.String(), "scan", "--keys-only")
 	u.expectWithInput("scan --keys-only", all.String(), "shell")
-	file := filepath.Join(t.TempDir(), "keys")
-	status, shown := onTerminal(t, "scan", "--keys-only", "-o", file, "--pd", u.pd).end()
-	require.Zero(t, status, shown)
-	saved, err := os.ReadFile(file)
-	require.NoError(t, err)
-	require.Equal(t, all.String(), string(saved))
-	status, shown = onTerminal(t, "scan", "--keys-only", "--pd", u.pd).end()
-	require.Zero(t, status)
-	require.Regexp(t, `099\s+tikvx: there are more keys; to resume, add --after 099;`, shown)
 	u.expect("100\n", "scan", "--keys-only", "--after", "099")
 	u.expect("", "scan", "--after", "100")
 	u.expect("", "scan", "--prefix", "0", "--after", "100")

@@ -20,6 +20,7 @@ import (
 
 // secretTexts returns new secrets by the name of their form.
 func secretTexts(t *testing.T) map[string]string {
+	//lint:ignore SA1019 existing backups have classic keys
 	identity, err := age.GenerateX25519Identity()
 	require.NoError(t, err)
 	texts := certs.KeyTexts(t)

@@ -271,3 +271,23 @@ func TestGCIsInterrupted(t *testing.T) {
 	require.Empty(t, string(rest))
 	require.NoError(t, cmd.Wait())
 }
+
+func TestOnlyATerminalLimitsAScan(t *testing.T) {
+	t.Parallel()
+	u := cli{t: t, pd: cluster(t, sim.Config{})}
+	var all, script strings.Builder
+	for i := range 101 {
+		fmt.Fprintf(&all, "%03d\n", i)
+		fmt.Fprintf(&script, "put %03d v\n", i)
+	}
+	u.expectWithInput(script.String()+"commit", "", "shell")
+	file := filepath.Join(t.TempDir(), "keys")
+	status, shown := onTerminal(t, "scan", "--keys-only", "-o", file, "--pd", u.pd).end()
+	require.Zero(t, status, shown)
+	saved, err := os.ReadFile(file)
+	require.NoError(t, err)
+	require.Equal(t, all.String(), string(saved))
+	status, shown = onTerminal(t, "scan", "--keys-only", "--pd", u.pd).end()
+	require.Zero(t, status)
+	require.Regexp(t, `099\s+tikvx: there are more keys; to resume, add --after 099;`, shown)
+}

@@ -46,7 +46,8 @@ func loopOver[T any](w *simtest.World, seq iter.Seq2[T, error]) failingLoop {
 
 func loopOverIterator(w *simtest.World, it *app.Iterator) failingLoop {
 	return func(stops bool) {
-		require.False(w, it.Next() || it.Next())
+		require.False(w, it.Next())
+		require.False(w, it.Next())
 		if stops {
 			require.Error(w, errors.Join(it.Err(), it.Err()))
 		}

@@ -30,6 +30,7 @@ var httpServers = map[string]httpServer{
 	"HTTP/2": {true, (*http.Server).ListenAndServe},
 	"HTTP/2 of x/net": {true, func(s *http.Server) error {
 		return serveTCP(func(c *net.TCPConn) {
+			//lint:ignore SA1019 applications still use this server
 			new(http2.Server).ServeConn(c, &http2.ServeConnOpts{BaseConfig: s})
 		})(context.Background())
 	}},

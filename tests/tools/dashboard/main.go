@@ -94,7 +94,7 @@ func check(path string) (panels int, err error) {
 
 // checkQuery parses a query, and looks up its metrics and labels.
 func checkQuery(query string, known map[string][]string, used map[string]bool) error {
-	expr, err := parser.ParseExpr(strings.ReplaceAll(query, "$__rate_interval", "5m"))
+	expr, err := parser.NewParser(parser.Options{}).ParseExpr(strings.ReplaceAll(query, "$__rate_interval", "5m"))
 	if err != nil {
 		return err
 	}

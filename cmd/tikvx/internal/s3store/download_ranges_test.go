@@ -104,6 +104,7 @@ func TestRangesEndAtAnySize(t *testing.T) {
 }
 
 func TestEncryptedObjectSurvivesBrokenRanges(t *testing.T) {
+	//lint:ignore SA1019 existing backups have classic keys
 	key, err := age.GenerateX25519Identity()
 	require.NoError(t, err)
 	var object bytes.Buffer
