@@ -48,8 +48,8 @@ type Upgrader[R any] func(ctx context.Context, tx *tikvx.Txn, record *R) (change
 //
 // These errors recur until you remove their cause:
 //
-//   - table.ErrCorrupt: The record at the Key of the *tikvx.Error cannot be decoded. Correct the codec, or delete that
-//     key with tx.Delete and call Build with Repair.
+//   - table.ErrCorrupt: The record at the Key of the *tikvx.Error cannot be decoded. Declare a type or a codec that
+//     reads it.
 //   - ErrKeyExists: The change gives a record another record's key in a unique index, even if that record would give it
 //     up in a later page. Change one of them.
 //   - ErrTooLarge: A page is too large for one transaction, so lower the query's Limit. If one record or index key is

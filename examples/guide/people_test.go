@@ -53,7 +53,7 @@ func TestExamplesOfATable(t *testing.T) {
 }
 
 func TestExamplesOfTags(t *testing.T) {
-	tagged := table.New(tuple.Space(ids), func(p person) []byte { return ids.Key(p.ID) }, tagIndex)
+	tagged := table.Define[person](space, table.ID(ids, "ID"), tagIndex)
 	simulate(t, func(w *simtest.World, db *tikvx.Client) {
 		w.NoErr(tagged.Build(w.Context(), db, table.BuildOptions{}))
 		ada, bob := person{ID: "1", Tags: []string{"admin", "staff"}}, person{ID: "2", Tags: []string{"guest"}}
@@ -117,7 +117,8 @@ func TestExamplesOfBuildingBeforeASimulatedTest(t *testing.T) {
 
 // The steps of the guide add an index, roll back and forward, and remove the index.
 func TestExamplesOfADeployment(t *testing.T) {
-	next := table.New(tuple.Space(ids), func(p person) []byte { return ids.Key(p.ID) }, append(indexes, yearIndex)...)
+	next := table.Define[person](space, table.ID(ids, "ID"),
+		table.UniqueOn(byEmail, "Email").OmitZero(), table.On(byCity, "City", "Name"), yearIndex)
 	simulate(t, func(w *simtest.World, db *tikvx.Client) {
 		ctx, ada, bob := w.Context(), person{ID: "1", Email: "a"}, person{ID: "2", Email: "b"}
 		w.NoErr(errors.Join(store(w, db, next, ada), store(w, db, people, bob)))

@@ -16,9 +16,10 @@ type session struct {
 }
 
 var (
-	sessionIDs = tuple.Of1[string](tuple.New("session").Sub("id"))
-	sessions   = table.New(tuple.Space(sessionIDs), func(s session) []byte { return sessionIDs.Key(s.ID) },
-		table.Expiring(tuple.New("session").Sub("expiry"), func(s session) time.Time { return s.Expires }))
+	sessionSpace = tuple.New("session")
+	sessionIDs   = tuple.Of1[string](sessionSpace.Sub("id"))
+	sessions     = table.Define[session](sessionSpace, table.ID(sessionIDs, "ID"),
+		table.ExpiresAt(sessionSpace.Sub("expiry"), "Expires"))
 )
 
 func startSession(ctx context.Context, tx *tikvx.Txn, id, user string, ttl time.Duration) error {
