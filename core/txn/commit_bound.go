@@ -1,12 +1,27 @@
 package txn
 
 import (
+	"math"
 	"time"
 
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/ts"
 	"github.com/tikvx/tikvx/ports"
 )
+
+// CommitLimit returns the limit that [Params].Within and [Params].Expiry set together, or 0 if both are 0. The limit of
+// an expiry ends with the last millisecond before it.
+func CommitLimit(startTS ports.Timestamp, within time.Duration, expiry int64) time.Duration {
+	if expiry == 0 {
+		return within
+	}
+	const longest = math.MaxInt64 / int64(time.Millisecond)
+	left := max(time.Duration(min(expiry-1-startTS.Physical(), longest))*time.Millisecond, time.Nanosecond)
+	if within != 0 && within <= left {
+		return within
+	}
+	return left
+}
 
 // latestCommitTS returns the highest commit_ts that [Params].Within allows: the last timestamp of its millisecond.
 func (t *commonParams) latestCommitTS() ports.Timestamp {

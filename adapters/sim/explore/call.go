@@ -288,6 +288,9 @@ func (t *transition) commit(p txn.Params) {
 	if c.program.CommitWithin {
 		p.Within = commitWithin
 	}
+	if c.program.Expires {
+		p.Expiry = c.start.Physical() + leap
+	}
 	if c.program.Serializable {
 		p.Reads, p.ConflictKey = c.history.readSet(), []byte(c.program.conflictKey)
 	}
@@ -320,6 +323,9 @@ func (t *transition) recordOutcome(m *txn.Commit) {
 	}
 	o := m.Outcome()
 	c.answered, c.outcome, c.commitTS = true, o.Kind, o.CommitTS
+	if c.program.Expires && o.Kind == txn.Committed && o.ValidatedAt.Physical() > c.start.Physical() {
+		t.report("the reads were validated after the data had expired")
+	}
 	if o.Kind == txn.Aborted && c.action != pessimistic.Rollback {
 		t.checkFailure("the commit", &o.Failure)
 	}
@@ -352,7 +358,7 @@ func (t *transition) checkFailure(what string, f *sm.Failure) {
 
 // recordTooOld records that a call has failed because of the transaction's time limit.
 func (t *transition) recordTooOld() {
-	if !t.c.program.CommitWithin {
+	if !t.c.program.hasTimeLimit() {
 		t.report("a call failed as too old, although the transaction has no time limit")
 	}
 	t.edge.tooOld = t.c.start

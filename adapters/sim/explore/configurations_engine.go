@@ -73,8 +73,9 @@ func boundScenarios() []ruleScenario {
 	}
 }
 
-// timeLimitScenarios have a transaction with CommitWithin in each commit mode. After the oracle's time has advanced, a
-// reader raises the stores' max_ts, or pushes the primary's min_commit_ts, beyond the limit.
+// timeLimitScenarios have a transaction with CommitWithin in each commit mode, or one that depends on an expiry. After
+// the oracle's time has advanced, a reader raises the stores' max_ts, or pushes the primary's min_commit_ts, beyond the
+// limit.
 func timeLimitScenarios() []ruleScenario {
 	causal, bounded := writer("ab"), writer("ab")
 	causal.Causal, bounded.Bounds = true, 2
@@ -89,9 +90,14 @@ func timeLimitScenarios() []ruleScenario {
 		inOneRegion("time limit, serializable", "", serializable("skew", Get.on("a"), Write.on("b")), reader),
 		inOneRegion("time limit and a bound", "", bounded, reader),
 	}
+	renewal, moved := writer("ab"), serializable("moved", Get.on("a"), LockIfExists.on("b"), Write.on(""))
+	renewal.Expires, moved.Expires = true, true
+	list = append(list,
+		inTwoRegions("time limit of an expiry", "", renewal, reader),
+		inOneRegion("time limit of an expiry, no writes", "a", moved, reader))
 	for i := range list {
 		c := &list[i]
-		c.clients[0].CommitWithin = true
+		c.clients[0].CommitWithin = !c.clients[0].Expires
 		c.quick, c.large, c.pairs = []Fault{Expire}, true, [][2]Fault{{Lose, Expire}, {Crash, Expire}, {Expire, Cancel}}
 	}
 	return list

@@ -229,7 +229,7 @@ func (c *client) checkTerminal(e *engine, expired bool) string {
 			return "is committed in part"
 		}
 	}
-	if commit := e.commitOf(c.start); c.program.CommitWithin && commit.Physical() > c.start.Physical() {
+	if commit := e.commitOf(c.start); c.program.hasTimeLimit() && commit.Physical() > c.start.Physical() {
 		return fmt.Sprintf("was committed at %s, after its time limit", tsName(commit))
 	}
 	wrong := c.history.check(e, c.start, expired)

@@ -124,6 +124,9 @@ type Program struct {
 	// CommitWithin limits the time from start_ts to commit_ts, so that the transaction cannot commit once the oracle's
 	// time has advanced, as it does with [Expire].
 	CommitWithin bool
+	// Expires makes the program depend on data that expires when the oracle's time advances. The transaction can then
+	// neither commit nor validate its reads.
+	Expires bool
 	// Serializable makes the commit validate the reads, which must then match the data at its commit_ts. Such a program
 	// has no Flush, Advance, GuardAt or ShareAt.
 	Serializable bool
@@ -172,3 +175,5 @@ func (p *Program) forbidsPushes() bool { return p.Serializable || p.BlockReaders
 func (p *Program) aborts() bool { return len(p.Ops) > 0 && p.Ops[0].Kind == Abort }
 
 func (op Op) endsStatement() bool { return op.Kind == EndStatement || op.Kind == FailStatement }
+
+func (p *Program) hasTimeLimit() bool { return p.CommitWithin || p.Expires }
