@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/internal/callerr"
 	"github.com/tikvx/tikvx/core/direct"
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/ports"
@@ -60,9 +61,9 @@ func (d *Direct) Resolve(ctx context.Context, reader ports.Timestamp, locks []ap
 func (d *Direct) checkResolve(ctx context.Context, op string, reader ports.Timestamp, locks []app.Lock) error {
 	switch {
 	case d.mode == key.Raw:
-		return d.access.Misuse(op, "client", "raw keys have no locks; call Resolve without Raw")
+		return callerr.Misuse(op, "client", "raw keys have no locks; call Resolve without Raw")
 	case slices.ContainsFunc(locks, incomplete):
-		return d.access.Misuse(op, "locks", "a lock lacks its key, its primary or its start timestamp")
+		return callerr.Misuse(op, "locks", "a lock lacks its key, its primary or its start timestamp")
 	case reader == 0:
 		return d.access.CheckKeys(ctx, op, key.Txn)
 	}
