@@ -56,6 +56,14 @@ groups:
         expr: max_over_time(tikvx_feed_lag_seconds[3m]) > 900
         for: 5m
 
+  - name: tikvx-table
+    rules:
+      # Expired records of a table have waited for two hours: no process calls Sweep, or it fails or cannot keep up. If
+      # you sweep less often than hourly, replace 7200 with twice your interval in seconds.
+      - alert: TableIsNotSwept
+        expr: max by (job) (max_over_time(tikvx_sweep_lag_seconds[10m])) > 7200
+        for: 30m
+
   # Remove this group if you run no backup. Otherwise give each backup process the flag --metrics, and list it as a
   # static target of the scrape job tikvx-backup. Service discovery may remove a dead target, and BackupIsDown would
   # then not fire. backup.md says how to repair a backup.

@@ -18,6 +18,8 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/feed"
+	"github.com/tikvx/tikvx/app/table"
+	"github.com/tikvx/tikvx/app/tuple"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -217,6 +219,46 @@ func TestFeedLagCoversRunningAndRecentlyFailedFeeds(t *testing.T) {
 			return nil
 		})
 		require.ErrorIs(w, run(), app.ErrCancelled)
+		require.NotContains(w, gather(t, registry), name)
+	})
+	require.Empty(t, result.Failures)
+}
+
+// No process sweeps the table at first, so only its writer can notice.
+func TestSweepLagShowsATableThatIsNotSwept(t *testing.T) {
+	registry, m := prometheus.NewPedanticRegistry(), metrics.New()
+	require.NoError(t, registry.Register(m))
+	const name = "tikvx_sweep_lag_seconds"
+	ids := tuple.Of1[int64](tuple.New("id"))
+	ends := table.New(tuple.Space(ids), func(end int64) []byte { return ids.Key(end) },
+		table.Expiring(tuple.New("end"), time.UnixMilli))
+	result := simtest.Try(t, sim.Config{}, 1, func(w *simtest.World, db *app.Client) {
+		scans := 0
+		w.Intercept(ports.VerbScan, func(*sim.Exchange) { scans++ })
+		write := func() (probes int) {
+			scans = 0
+			w.NoErr(db.Update(w.Context(), func(ctx context.Context, tx *app.Txn) error {
+				return ends.Put(ctx, tx, tx.StartTS().Physical()+60_000)
+			}))
+			return scans
+		}
+		write()
+		time.Sleep(6 * time.Minute)
+		require.Zero(w, write(), "a client that is not watched measures nothing")
+		defer m.Watch(db)()
+		require.NotContains(w, gather(t, registry), name)
+		require.Equal(w, 1, write())
+		require.InDelta(w, 300, gather(t, registry)[name], 5)
+		time.Sleep(4 * time.Minute)
+		require.Zero(w, write())
+		time.Sleep(2 * time.Minute)
+		require.Equal(w, 1, write())
+		require.InDelta(w, 660, gather(t, registry)[name], 5)
+
+		w.NoErr(ends.Sweep(w.Context(), db))
+		require.Contains(w, gather(t, registry), name)
+		require.Zero(w, gather(t, registry)[name])
+		time.Sleep(11 * time.Minute)
 		require.NotContains(w, gather(t, registry), name)
 	})
 	require.Empty(t, result.Failures)

@@ -88,7 +88,6 @@ func TestCallsFailAtAStoredAmbiguousExpiry(t *testing.T) {
 				return errorOf(timed.BatchGet(ctx, tx, [][]byte{ids.Key("2"), ids.Key("1")}))
 			},
 			func(ctx context.Context, tx *app.Txn) error { return timed.Check(ctx, tx) },
-			func(ctx context.Context, _ *app.Txn) error { return timed.Sweep(ctx, w.db) },
 			insert(timed, rec{ID: "1", N: later}),
 			insert(timed, rec{ID: "3", Email: "x", N: later}),
 			update(timed, ids.Key("2"), func(r *rec) { r.Email = "x" }),
@@ -108,6 +107,8 @@ func TestCallsFailAtAStoredAmbiguousExpiry(t *testing.T) {
 		for _, call := range calls {
 			w.requireAmbiguous(w.refuses(app.ErrMisuse, call))
 		}
+		w.requireAmbiguous(timed.Sweep(w.ctx, w.db))
+		require.Len(w, w.stored(), 2)
 		w.do(get(timed, emails.Key("y")), insert(timed, rec{ID: "3", Email: "z", N: later}))
 
 		stored := w.data()[string(ids.Key("1"))]

@@ -582,3 +582,16 @@ tests:
         eval_time: 15m
         exp_samples:
           - {labels: '{alertname="FeedIsBehind", instance="a"}', value: 1}
+
+  - name: no process sweeps the tables of one job, and another job has removed a backlog within five minutes
+    interval: 1m
+    input_series:
+      - series: tikvx_sweep_lag_seconds{job="app", instance="a"}
+        values: 7300+60x15 stale _x3 8500+60x25
+      - series: tikvx_sweep_lag_seconds{job="other", instance="b"}
+        values: 90000-15000x5 30x40
+    promql_expr_test:
+      - expr: group by (alertname, job) (count_over_time(ALERTS{alertstate="firing", alertname!~"Backup.*"}[45m]))
+        eval_time: 45m
+        exp_samples:
+          - {labels: '{alertname="TableIsNotSwept", job="app"}', value: 1}
