@@ -1,38 +1,57 @@
 package app
 
 import (
-	"context"
 	"slices"
 
+	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/core/pessimistic"
 	"github.com/tikvx/tikvx/ports"
 )
 
-// ReadPoint returns the access to the client behind r, and the timestamp of the snapshot in which r now reads the keys.
-// It sends no request.
+// ReadPoint returns the access to the client of r, and the timestamp at which r now reads the committed versions of the
+// keys. It sends no request. Both results are zero unless r is a transaction or a snapshot, also behind
+// [Access.FreezeWrites]: an application's reader may change keys and values, or move on to another transaction.
 //
 // The timestamp is 0 if r may see other versions: if its transaction has written or locked one of the keys or is
-// [Pipelined], and if its snapshot has no time or [ReadCommitted]. It is also 0 in a search, which must see every
-// read. The access is zero if r reads no client.
-func (Access) ReadPoint(ctx context.Context, r Reader, keys ...[]byte) (Access, ports.Timestamp) {
-	t, s, err := sourceOf(ctx, r)
-	if t != nil {
-		s = &t.snapshot
+// [Pipelined], and if its snapshot has no time or [ReadCommitted]. It is also 0 in a search, which must see every read.
+func (Access) ReadPoint(r Reader, keys ...[]byte) (Access, ports.Timestamp) {
+	switch r := r.(type) {
+	case *frozenReader:
+		if a, ts := (Access{}).ReadPoint(r.Reader, keys...); !slices.ContainsFunc(keys, r.writes.Has) {
+			return a, ts
+		}
+	case *Snapshot:
+		if r != nil && r.isRepeatable() {
+			return Access{r}, r.ts
+		}
+		return Access{r}, 0
+	case *Txn:
+		if r == nil {
+			break
+		}
+		if r.snapshot.isRepeatable() && r.flusher == nil && !slices.ContainsFunc(keys, r.hasOwnVersion) {
+			return Access{&r.snapshot}, withSession(&r.locks, (*pessimistic.Session).ReadTS)
+		}
+		return Access{&r.snapshot}, 0
 	}
-	if err != nil || s == nil || s.client == nil {
-		return Access{}, 0
-	}
-	a := Access{s}
-	switch {
-	case s.client.settings.pacer != nil, s.options.isolation != ports.IsolationSI, s.ts == ports.MaxTimestamp:
-		return a, 0
-	case t == nil:
-		return a, s.ts
+	return Access{}, 0
+}
+
+// isRepeatable reports whether one read of the snapshot can stand for another.
+func (s *Snapshot) isRepeatable() bool {
+	return s.client != nil && s.client.settings.pacer == nil && s.options.isolation == ports.IsolationSI &&
+		s.ts != ports.MaxTimestamp
+}
+
+// hasOwnVersion reports whether a read of the key may return a locked version, or a write of the transaction or of its
+// batch.
+func (t *Txn) hasOwnVersion(key []byte) bool {
+	if run := t.snapshot.run; run != nil {
+		if _, state := run.earlier.Get(key); state != buffer.Absent {
+			return true
+		}
 	}
 	locked := t.lockedVersions()
-	isOwn := func(key []byte) bool { _, err := t.Written(key); return err == nil || locked.Has(key) }
-	if t.flusher != nil || slices.ContainsFunc(keys, isOwn) {
-		return a, 0
-	}
-	return a, withSession(&t.locks, (*pessimistic.Session).ReadTS)
+	_, err := t.Written(key)
+	return err != ErrNotFound || locked.Has(key)
 }

@@ -1,0 +1,142 @@
+package table_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/simtest"
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/app/table"
+)
+
+// fleet runs the processes of two releases, with and without a cached catalog. They are busy only around the operator's
+// steps, where a second matters.
+type fleet struct {
+	deployment
+	// releases lists the writers' declarations.
+	releases []recs
+	// busyUntil is when the processes rest. isStopped keeps them from starting calls, and running counts their calls.
+	busyUntil time.Time
+	isStopped bool
+	running   int
+	// inDoubtUntil is the time until which a commit with an unknown outcome can still take effect.
+	inDoubtUntil time.Time
+}
+
+// restoringKey exists from before a restore until it has succeeded. It lies outside the restored range.
+const restoringKey = "restoring"
+
+// An operator drops, builds, loads and flashes back under all faults, while writers and readers use their caches.
+func TestCachedCatalogsUnderFaults(t *testing.T) {
+	simtest.Check(t, sim.Config{}, inWorld(func(w world) {
+		f := &fleet{deployment: deployment{world: w, kind: kinds[0]}}
+		f.releases = []recs{bare.WithCachedCatalog(), full, full.WithCachedCatalog()}
+		f.table = f.releases[2]
+		f.run()
+	}))
+}
+
+func (f *fleet) run() {
+	var points [][2]job
+	for _, release := range []recs{bare, full} {
+		f.NoErr(f.build(release))
+		f.do(saveWithCopy(release, rec{ID: fmt.Sprint(len(points)), City: "c0"}))
+		load, flashback := f.restorePoint(allTables)
+		points = append(points, [2]job{load, flashback})
+	}
+	f.Always("exact", func(data map[string][]byte) error {
+		if data[restoringKey] != nil {
+			return nil
+		}
+		return exact(data)
+	})
+	f.end = time.Now().Add(time.Hour)
+	for i, release := range f.releases {
+		f.keepBusy(fmt.Sprint("writer", i), func(ctx context.Context, db *app.Client) error {
+			return f.write(ctx, db, release)
+		})
+	}
+	f.keepBusy("reader", func(ctx context.Context, db *app.Client) error { return db.View(ctx, f.read) })
+	f.Go("operator", func(ctx context.Context) error {
+		for range 4 {
+			f.busyUntil = time.Now().Add(3 * time.Second)
+			time.Sleep(time.Second)
+			switch f.Choose(4) {
+			case 0, 1:
+				_ = bare.DropUndeclared(ctx, f.db)
+			case 2:
+				_ = full.Build(ctx, f.db, table.BuildOptions{})
+			case 3:
+				f.restore(ctx, points[f.Choose(len(points))])
+			}
+			f.busyUntil = time.Now().Add(time.Second)
+			time.Sleep(time.Second)
+		}
+		f.end = time.Now()
+		return nil
+	})
+	f.WaitFor(15*time.Second, 30*time.Minute)
+	f.finishBuild()
+}
+
+// keepBusy starts a client that repeats a call while the fleet is busy.
+func (f *fleet) keepBusy(name string, call job) {
+	db := f.Client(name)
+	f.Go(name, func(ctx context.Context) error {
+		for time.Now().Before(f.end) {
+			time.Sleep(time.Duration(1+f.Choose(4)) * 100 * time.Millisecond)
+			if f.isStopped || time.Now().After(f.busyUntil) {
+				continue
+			}
+			f.running++
+			err := call(ctx, db)
+			f.running--
+			if app.OutcomeOf(err) == app.Unknown {
+				f.inDoubtUntil = time.Now().Add(time.Minute)
+			}
+			if errors.Is(err, table.ErrCorrupt) || errors.Is(err, app.ErrMisuse) {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// write is mostly quick, so that the writer has a cached catalog when the operator acts.
+func (f *fleet) write(ctx context.Context, db *app.Client, t recs) error {
+	if f.Choose(8) == 1 {
+		return f.deployment.write(ctx, db, t)
+	}
+	return db.Update(ctx, saveWithCopy(t, rec{ID: fmt.Sprint(f.Choose(deployedRecords)), City: f.text("c", 3)}))
+}
+
+// restore stops the fleet, as the manual demands, and starts it again as soon as a load or a flashback has ended.
+func (f *fleet) restore(ctx context.Context, point [2]job) {
+	for f.isStopped = true; f.running > 0; {
+		time.Sleep(100 * time.Millisecond)
+	}
+	time.Sleep(time.Until(f.inDoubtUntil))
+	persist := func(call func() error) {
+		for attempt := 0; call() != nil; attempt++ {
+			require.Less(f, attempt, 30)
+			time.Sleep(time.Second)
+		}
+	}
+	persist(func() error { return f.try(bypass([]byte(restoringKey), "yes")) })
+	restore := point[f.Choose(2)]
+	persist(func() error {
+		err := restore(ctx, f.db)
+		if errors.Is(err, app.ErrTooOld) { // only the dump is left
+			restore = point[0]
+		}
+		return err
+	})
+	persist(func() error { return f.try(bypass([]byte(restoringKey), "")) })
+	f.isStopped = false
+}
