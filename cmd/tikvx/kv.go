@@ -101,6 +101,7 @@ func putCommand(t *target) *cobra.Command {
 			}
 			return t.run(cmd, job{
 				raw: keys.raw, write: true, keys: tikvx.SingleKey(key),
+				plain:   plainWriteIf(!keys.raw, plainWrite{keys: tikvx.SingleKey(key), value: append([]byte{}, value...)}),
 				options: []tikvx.ClientOption{allowEmpty.option()}, do: put, inTxn: write,
 			})
 		},
@@ -109,6 +110,7 @@ func putCommand(t *target) *cobra.Command {
 	values.add(cmd)
 	atomic.add(cmd)
 	t.addMixKinds(cmd)
+	t.addIgnoreTables(cmd)
 	allowEmpty.add(cmd)
 	cmd.Flags().Var(newDurationFlag(&ttl, 0), "ttl", "with --raw, let the key expire after this time; 0 means never")
 	return cmd
@@ -137,16 +139,21 @@ func delCommand(t *target) *cobra.Command {
 			}
 			return t.run(cmd, job{
 				raw: keys.raw, write: true, deletes: true, keys: tikvx.SingleKey(key), do: del, inTxn: write,
+				plain: plainWriteIf(!keys.raw, plainWrite{keys: tikvx.SingleKey(key)}),
 			})
 		},
 	}
 	keys.add(cmd)
 	atomic.add(cmd)
 	t.addMixKinds(cmd)
+	t.addIgnoreTables(cmd)
 	return cmd
 }
 
 // rawWriteHelp ends the help of put and del.
-const rawWriteHelp = `Outside keyspaces, the command checks the region that it writes and the cluster's first regions.
+const rawWriteHelp = `The command rejects a key that belongs to a table; use "tikvx table" for those.
+To find the table, it reads the prefixes of a tuple key, so their regions must respond.
+
+Outside keyspaces, the command checks the region that it writes and the cluster's first regions.
 Unless you add --mix-kinds, a raw write fails if it finds transactional keys there, and a transactional
 write fails if it finds only raw keys. Use --atomic=false only for raw keys that are written only once.`

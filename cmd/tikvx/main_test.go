@@ -94,20 +94,38 @@ func call(t *testing.T, args ...string) (status int, out, stderr string) {
 // callWith is like call, with the given standard input.
 func callWith(t *testing.T, input string, args ...string) (status int, out, stderr string) {
 	t.Helper()
+	return cli{t: t}.call(input, args...)
+}
+
+// call is like [callWith], with the sleep of u.
+func (u cli) call(input string, args ...string) (status int, out, stderr string) {
 	var o, p bytes.Buffer
-	status = run(t.Context(), args, streams{in: strings.NewReader(input), out: &o, stderr: &p})
+	status = run(u.t.Context(), args, streams{in: strings.NewReader(input), out: &o, stderr: &p, sleep: u.sleep})
 	return status, o.String(), p.String()
 }
 
 // cluster serves a simulated cluster and returns its PD endpoint.
 func cluster(t *testing.T, cfg sim.Config) string {
 	t.Helper()
+	return servedCluster(t, cfg).PD()
+}
+
+func servedCluster(t *testing.T, cfg sim.Config) *serve.Cluster {
+	t.Helper()
 	w, err := sim.New(cfg)
 	require.NoError(t, err)
 	c, err := serve.Start(w, serve.Config{})
 	require.NoError(t, err)
 	t.Cleanup(c.Close)
-	return c.PD()
+	return c
+}
+
+// steppedCLI returns commands that step PD's clock instead of waiting for it.
+func steppedCLI(t *testing.T, c *serve.Cluster) cli {
+	return cli{t: t, pd: c.PD(), sleep: func(_ context.Context, d time.Duration) bool {
+		c.Do(func(w *sim.World) { w.StepClock(d) })
+		return true
+	}}
 }
 
 // defaultCluster serves a simulated cluster for the test's commands that have no --pd.
@@ -121,6 +139,7 @@ type cli struct {
 	t         *testing.T
 	pd        string
 	extraArgs []string
+	sleep     func(context.Context, time.Duration) bool
 }
 
 // expect runs a command and requires that it succeeds, prints want, and writes nothing to standard error.
@@ -133,7 +152,7 @@ func (u cli) expect(want string, args ...string) {
 func (u cli) expectWithInput(input, want string, args ...string) {
 	u.t.Helper()
 	args = append(append(args, "--pd", u.pd), u.extraArgs...)
-	status, out, stderr := callWith(u.t, input, args...)
+	status, out, stderr := u.call(input, args...)
 	require.Zero(u.t, status, stderr)
 	require.Equal(u.t, want, out)
 	require.Empty(u.t, stderr)

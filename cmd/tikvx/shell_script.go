@@ -93,10 +93,15 @@ var errTrial = errors.New("the script ends with rollback")
 func (s *script) run(ctx context.Context, db *tikvx.Client, t *target) error {
 	ctx, cancel := (&statement{timeout: cmp.Or(s.end.timeout, t.timeout)}).limit(ctx)
 	defer cancel()
+	var writes []*plainWrite
 	for _, step := range s.steps {
 		if err := t.checkCluster(ctx, db, &step.job); err != nil {
 			return step.failed(err)
 		}
+		writes = append(writes, step.job.plain)
+	}
+	if at, err := t.rejectTableWrites(ctx, db, writes...); err != nil {
+		return s.steps[at].failed(err)
 	}
 	var out, notes bytes.Buffer
 	original := t.streams

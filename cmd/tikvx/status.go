@@ -17,10 +17,11 @@ const (
 	statusUnknown
 	statusFailed
 
-	statusAnomalies  = 1
-	statusNotSwapped = 1
-	statusAborted    = 1
-	statusBadBackup  = 1
+	statusAnomalies    = 1
+	statusNotSwapped   = 1
+	statusAborted      = 1
+	statusBadBackup    = 1
+	statusDamagedTable = 1
 )
 
 // statusOf returns the exit status for an error.
@@ -32,6 +33,8 @@ func statusOf(err error) int {
 		return statusNotSwapped
 	case errors.As(err, new(backupProblems)):
 		return statusBadBackup
+	case errors.As(err, new(tableDamage)):
+		return statusDamagedTable
 	case isPartialLoad(err):
 		return statusUnknown
 	case errors.As(err, new(usageError)), errors.Is(err, tikvx.ErrMisuse), errors.Is(err, tikvx.ErrTooLarge):

@@ -1,12 +1,14 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"os"
 	"os/signal"
 	"strings"
 	"syscall"
+	"time"
 
 	"golang.org/x/term"
 
@@ -21,6 +23,8 @@ type streams struct {
 	interrupted <-chan struct{}
 	// stopSignals is the function that [interruptible] has returned, or nil.
 	stopSignals func()
+	// sleep replaces the function of that name in tests.
+	sleep func(context.Context, time.Duration) bool
 }
 
 // note prints a one-line message to standard error, with control characters escaped.

@@ -10,7 +10,7 @@ import (
 
 // destructiveCommands lists the commands that overwrite or remove data.
 var destructiveCommands = []string{
-	"put", "del", "load", "delete-range", "destroy-range", "flashback", "gc", "cas", "coprocessor",
+	"put", "del", "load", "delete-range", "destroy-range", "flashback", "gc", "cas", "coprocessor", "delete", "unlist",
 }
 
 // unknownCommand returns a usage error that suggests commands with similar names.

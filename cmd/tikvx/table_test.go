@@ -31,7 +31,7 @@ func newPeopleTable(t *testing.T, records int) peopleTable {
 		return space.Sub(name), tuple.Of1[int](space.Sub(name)).Key
 	}
 	ids, key := index("id")
-	p := peopleTable{cli: cli{t: t, pd: cluster(t, sim.Config{})}}
+	p := peopleTable{cli: steppedCLI(t, servedCluster(t, sim.Config{}))}
 	p.old = table.New(ids, key, table.Unique(index("\u00e9\x1b")).Later())
 	p.new = table.New(ids, key, table.Unique(index("\u00e9\x1b")), table.Sorted(index("year")))
 	var err error
@@ -65,6 +65,7 @@ func (p peopleTable) list(flags ...string) string {
 }
 
 func TestTableListsIndexes(t *testing.T) {
+	t.Parallel()
 	p := newPeopleTable(t, 1)
 	const header, unique = "index | kind | state | build\n", `("people", "\u00e9\x1b") | unique | `
 	require.Equal(t, header+unique+"ready, optional | done\n", p.list())
@@ -79,19 +80,22 @@ func TestTableListsIndexes(t *testing.T) {
 }
 
 func TestTableListsThePositionOfASweep(t *testing.T) {
+	t.Parallel()
 	p := newPeopleTable(t, 1)
-	p.expect("", "put", "--key-format", "tuple", `("people", "\u00e9\x1b")`, `{"since":463267587949068289}`)
+	p.expect("", "put", "--ignore-tables", "--key-format", "tuple", `("people", "\u00e9\x1b")`,
+		`{"since":463267587949068289}`)
 	require.Contains(t, p.list(), "ready, optional | done, and swept until 202")
 }
 
 func TestTableDropsAnIndexDuringItsBuild(t *testing.T) {
+	t.Parallel()
 	p := newPeopleTable(t, 200)
 	// The reports follow the batch of the entries, and the two batches of the records.
 	for batches, after := range []string{peopleSpace, `("people", "id", 127)`, `("people", "id", 199)`} {
 		_, err := p.db.DeleteRange(t.Context(), tuple.New("people").Sub("year").Range())
 		require.NoError(t, err)
 		p.startBuild()
-		p.expect("", "put", "--key-format", "tuple", yearSpace, `{"since":1}`) // ends the wait
+		p.expect("", "put", "--ignore-tables", "--key-format", "tuple", yearSpace, `{"since":1}`) // ends the wait
 		reports := 0
 		err = p.new.Build(t.Context(), p.db, table.BuildOptions{OnProgress: func(table.Progress) {
 			if reports++; reports > batches {
@@ -108,6 +112,7 @@ func TestTableDropsAnIndexDuringItsBuild(t *testing.T) {
 
 // The commands of the manual and of the help undo a deployment, once they are confirmed.
 func TestTableCommandsAsPrinted(t *testing.T) {
+	t.Parallel()
 	p := newPeopleTable(t, 1)
 	texts := []string{tableCommand(&target{}).Example}
 	for _, page := range []string{"cli.md", "tables.md"} {
@@ -125,7 +130,7 @@ func TestTableCommandsAsPrinted(t *testing.T) {
 			}
 			for _, answer := range []string{"no", "yes"} {
 				require.ErrorIs(t, p.writeOld(1), table.ErrOutdated)
-				status, _, stderr := callWith(t, answer+"\n", "table", m[1], "--drop", m[2], "--pd", p.pd)
+				status, _, stderr := p.call(answer+"\n", "table", m[1], "--drop", m[2], "--pd", p.pd)
 				require.Equal(t, answer == "yes", status == 0, stderr)
 				require.Contains(t, stderr, "this will drop the index "+yearSpace+": reads through it will fail; type yes")
 			}
@@ -135,6 +140,7 @@ func TestTableCommandsAsPrinted(t *testing.T) {
 }
 
 func TestTableErrors(t *testing.T) {
+	t.Parallel()
 	p := newPeopleTable(t, 1)
 	p.startBuild()
 	p.expect("", "put", "--key-format", "tuple", `("later")`, `{"indexes":{},"within":"5s"}`)

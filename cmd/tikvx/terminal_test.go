@@ -291,3 +291,18 @@ func TestOnlyATerminalLimitsAScan(t *testing.T) {
 	require.Zero(t, status)
 	require.Regexp(t, `099\s+tikvx: there are more keys; to resume, add --after 099;`, shown)
 }
+
+// A terminal gets records as columns, with unprintable characters escaped, and only the first of many.
+func TestTerminalShowsRecordsAsColumns(t *testing.T) {
+	t.Parallel()
+	o := newOperator(t, sim.Config{})
+	all := []person{{ID: "A", Name: "\x1b[2J\t", City: strings.Repeat("x", 70), Tags: []string{"\x1b"}}}
+	for i := range terminalRecords {
+		all = append(all, person{ID: fmt.Sprint("z", i)})
+	}
+	require.NoError(t, store(o, people, all...))
+	status, text := onTerminal(t, "table", "query", "people", "--pd", o.pd).end()
+	require.Zero(t, status, text)
+	require.Regexp(t, `^ID +Email +Name +City +Year +Tags\nA +\\x1b\[2J\\t +x{59}… +\["\\u001b"\]\n`+
+		`a +a@x +Ada +Oslo +1990 +\["admin"\]\n(.*\n){98}tikvx: more records follow`, text)
+}

@@ -1,0 +1,217 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/app/table"
+	"github.com/tikvx/tikvx/app/tuple"
+	"github.com/tikvx/tikvx/internal/tableformat"
+)
+
+// tableHelp explains the argument TABLE.
+const tableHelp = `TABLE is the table's parent space as a tuple, such as '("shop", "people")'.
+A single word such as people stands for '("people")'.`
+
+// document is a record of a table that is opened from its description.
+type document = tableformat.Document
+
+// openTable is a table with a description.
+type openTable struct {
+	*storedTable
+	// stored has the listed indexes whose definitions have fields, and opaque names the others.
+	stored tableformat.Stored
+	opaque []string
+	docs   *table.Table[document]
+
+	db       *tikvx.Client
+	snapshot *tikvx.Snapshot
+}
+
+// parseTableName returns the own key of a space that is given as a tuple, or as the one string of a tuple.
+func parseTableName(name, input string) ([]byte, error) {
+	if input != "" && !strings.ContainsAny(input, `("`) {
+		return tuple.New(input).Key(), nil
+	}
+	if key := keyOfSpace(input); key != nil {
+		return key, nil
+	}
+	return nil, usageError(name + ` must be a word, or a tuple in single quotes for the shell: '("shop", "people")'`)
+}
+
+// withTable runs a job on the table that a command's first argument names. at is nil unless the command has --at.
+func (t *target) withTable(
+	cmd *cobra.Command, name string, at *readAtFlag, do func(context.Context, *openTable) error,
+) error {
+	space, err := parseTableName("TABLE", name)
+	if err != nil {
+		return err
+	}
+	if at == nil {
+		at = new(readAtFlag)
+	} else if err := at.parse(cmd, false); err != nil {
+		return err
+	}
+	open := func(ctx context.Context, db *tikvx.Client) error {
+		s, err := at.snapshot(ctx, db)
+		if err != nil {
+			return err
+		}
+		o, err := readTable(ctx, s, space)
+		if err != nil {
+			return err
+		}
+		o.db, o.snapshot = db, s
+		return explainTable(do(ctx, o))
+	}
+	return t.run(cmd, job{keys: spaceRange(space), timeoutPerCall: true, do: open})
+}
+
+// readTable opens the table whose parent, or whose records, have the given space.
+func readTable(ctx context.Context, r tikvx.Reader, space []byte) (*openTable, error) {
+	f := newTableFinder(r)
+	if err := f.search(ctx, space); err != nil {
+		return nil, err
+	}
+	i := slices.IndexFunc(f.tables, func(s *storedTable) bool {
+		return bytes.Equal(s.parent, space) || bytes.Equal(s.records, space)
+	})
+	if i < 0 {
+		return nil, absentError(spaceName(space) + ` is no table with a description; "tikvx table list" lists the tables`)
+	}
+	o := &openTable{storedTable: f.tables[i]}
+	d, ok := tableformat.ParseDescription(o.description)
+	switch _, isDefined := d.Keys[d.Table]; {
+	case o.description != nil && !ok:
+		return nil, errors.New("the description of " + o.name() + " has an unknown format; upgrade tikvx")
+	case !isDefined:
+		return nil, errors.New("the keys of " + o.name() + " are not described; " +
+			"declare the table with table.Define, and call Build")
+	}
+	o.stored = tableformat.Stored{Description: d, Parent: o.parent, Prefixes: map[string][]byte{d.Table: o.records}}
+	for _, name := range o.indexes() {
+		key, isUnique := keyOfSpace(name), d.Keys[name].Kind == tableformat.Unique
+		if d.Keys[name].IsFunction() || key == nil || isUnique != o.catalog.Indexes[name].Unique {
+			o.opaque = append(o.opaque, name)
+		} else {
+			o.stored.Prefixes[name] = key
+		}
+	}
+	var err error
+	o.docs, err = table.FromDescription(o.stored)
+	return o, err
+}
+
+// whyOpaque says why the command cannot compute the keys of an index.
+func (o *openTable) whyOpaque(name string) string {
+	if d, isDefined := o.stored.Keys[name]; isDefined && d.IsFunction() {
+		return "a function of the program computes the keys of the index " + name
+	}
+	return "the index " + name + " has no definition until a program that uses table.Define calls Build"
+}
+
+// checkWritable fails unless the command can maintain all indexes.
+func (o *openTable) checkWritable() error {
+	if len(o.opaque) > 0 {
+		return usageError("nothing was changed: only its program can write " + o.name() + ", since " +
+			o.whyOpaque(o.opaque[0]))
+	}
+	return nil
+}
+
+// tableKey is the key of a table's records, or of one of its indexes.
+type tableKey struct {
+	name   string
+	prefix []byte
+	tableformat.Definition
+}
+
+// key returns the key that --index names: by its space, or by the string that its space adds to the parent. "" names
+// the key of the records.
+func (o *openTable) key(index string) (none tableKey, _ error) {
+	name := o.stored.Table
+	if index != "" {
+		space, err := parseTableName("--index", index)
+		if err != nil {
+			return none, err
+		}
+		if !strings.Contains(index, "(") {
+			space = slices.Concat(o.parent, space)
+		}
+		name = spaceName(space)
+	}
+	switch prefix := o.stored.Prefixes[name]; {
+	case prefix != nil:
+		return tableKey{name, prefix, o.stored.Keys[name]}, nil
+	case slices.Contains(o.opaque, name):
+		return none, usageError("the command cannot read through this index, since " + o.whyOpaque(name))
+	}
+	return none, absentError(o.name() + " has no index " + name + `; "tikvx table describe" lists its indexes`)
+}
+
+// of returns the key that has the given values as its first elements.
+func (k tableKey) of(values []string) (key []byte, err error) {
+	if len(values) > len(k.Fields) {
+		return nil, usageError("too many values: the key of " + k.name + " is " + k.Key())
+	}
+	key = k.prefix
+	for i, value := range values {
+		if key, err = k.Fields[i].AppendElement(key, value); err != nil {
+			return nil, usageError(err.Error())
+		}
+	}
+	return key, nil
+}
+
+// whole is like of, but needs a value for each field.
+func (k tableKey) whole(values []string) ([]byte, error) {
+	if len(values) < len(k.Fields) {
+		return nil, usageError("a value is missing: the key of " + k.name + " is " + k.Key())
+	}
+	return k.of(values)
+}
+
+// minArgs returns a validator that requires at least n arguments.
+func minArgs(n int) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error { return exactArgs(max(len(args), n))(cmd, args) }
+}
+
+// rewordedError is an error with another text.
+type rewordedError struct {
+	text string
+	err  error
+}
+
+// Error implements error.
+func (e rewordedError) Error() string { return e.text }
+
+// Unwrap returns the original error, which decides the exit status.
+func (e rewordedError) Unwrap() error { return e.err }
+
+// explainTable puts the keys and the commands into an error of package table, in place of its fields and methods.
+func explainTable(err error) error {
+	e, isClientError := errors.AsType[*tikvx.Error](err)
+	if _, isReworded := errors.AsType[rewordedError](err); isReworded || !isClientError || e.Key == nil {
+		return err
+	}
+	if e.Op != "table" && e.Code != tikvx.ErrKeyExists {
+		return err
+	}
+	key := tuple.Format(e.Key)
+	text := strings.NewReplacer("Error.Key", key, "Error.Value", tuple.Format(e.Value),
+		"call Build with Repair", `run "tikvx table repair"`, "call Build again with the same options", "repeat the command",
+		"declare a type or a codec that reads the value at Error.Key", `correct the value at `+key+
+			` with "tikvx put --ignore-tables", and run "tikvx table repair"`,
+	).Replace(err.Error())
+	if !strings.Contains(text, key) {
+		text = fmt.Sprintf("%s; the key is %s", text, key)
+	}
+	return rewordedError{text, err}
+}
