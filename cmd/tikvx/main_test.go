@@ -122,9 +122,9 @@ func servedCluster(t *testing.T, cfg sim.Config) *serve.Cluster {
 
 // steppedCLI returns commands that step PD's clock instead of waiting for it.
 func steppedCLI(t *testing.T, c *serve.Cluster) cli {
-	return cli{t: t, pd: c.PD(), sleep: func(_ context.Context, d time.Duration) bool {
+	return cli{t: t, pd: c.PD(), sleep: func(_ context.Context, d time.Duration) error {
 		c.Do(func(w *sim.World) { w.StepClock(d) })
-		return true
+		return nil
 	}}
 }
 
@@ -139,7 +139,7 @@ type cli struct {
 	t         *testing.T
 	pd        string
 	extraArgs []string
-	sleep     func(context.Context, time.Duration) bool
+	sleep     func(context.Context, time.Duration) error
 }
 
 // expect runs a command and requires that it succeeds, prints want, and writes nothing to standard error.

@@ -23,8 +23,8 @@ type streams struct {
 	interrupted <-chan struct{}
 	// stopSignals is the function that [interruptible] has returned, or nil.
 	stopSignals func()
-	// sleep replaces the function of that name in tests.
-	sleep func(context.Context, time.Duration) bool
+	// sleep replaces the wait for PD's clock in tests.
+	sleep func(context.Context, time.Duration) error
 }
 
 // note prints a one-line message to standard error, with control characters escaped.

@@ -346,7 +346,7 @@ func TestTableSweep(t *testing.T) {
 	o := newOperator(t, sim.Config{})
 	soon := o.snapshot().TS().Time().Add(time.Hour)
 	require.NoError(t, store(o, logins, login{ID: 1}, login{ID: 2, Expires: soon}, login{ID: 3, Expires: soon}))
-	o.sleep(t.Context(), 2*time.Hour)
+	require.NoError(t, o.sleep(t.Context(), 2*time.Hour))
 	o.match(
 		"table count session", "0 1\n$", "table get session 2", "1 ", "table sweep session", "0 2 expired records removed\n$",
 		`table put session '{"ID":1,"Expires":"2001-01-01T00:00:00Z"}'`, "0 .*expiry has passed for 1 of the records",
@@ -414,7 +414,7 @@ func TestTableDropTakesTwoSteps(t *testing.T) {
 	o := newOperator(t, sim.Config{})
 	step, catalog, waits := o.sleep, tuple.Space(personIDs).Key(), 0
 	ready, began := o.data(personSpace.Range())[peopleSpace], o.snapshot().TS().Time()
-	o.sleep = func(ctx context.Context, d time.Duration) bool {
+	o.sleep = func(ctx context.Context, d time.Duration) error {
 		require.Contains(t, o.data(personSpace.Range())[peopleSpace], `year\")":{"state":"building"`)
 		if waits++; waits == 1 {
 			require.NoError(t, o.db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error {
