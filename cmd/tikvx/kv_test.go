@@ -220,7 +220,8 @@ func TestTxnWriteAmongRawKeysNeedsAFlag(t *testing.T) {
 	} {
 		status, _, stderr := callWith(t, input, strings.Fields(line+" --pd "+u.pd)...)
 		require.Equal(t, statusUsage, status, "%s: %s", line, stderr)
-		require.Regexp(t, "nothing was changed: the cluster's first regions have only raw keys; add --raw.* --mix-kinds", stderr)
+		require.Regexp(t, "nothing was changed: the cluster's first regions have only raw keys; add --raw.* --mix-kinds",
+			stderr)
 		status, _, stderr = call(t, strings.Fields(line+" --mix-kinds --help")...)
 		require.Zero(t, status, stderr)
 	}

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -21,13 +22,15 @@ const tableHelp = `TABLE is the table's parent space as a tuple, such as '("shop
 A single word such as people stands for '("people")'.`
 
 // document is a record of a table that is opened from its description.
-type document = tableformat.Document
+type document = json.RawMessage
 
 // openTable is a table with a description.
 type openTable struct {
 	*storedTable
-	// stored has the listed indexes whose definitions have fields, and opaque names the others.
-	stored tableformat.Stored
+	stored tableformat.Description
+	// spaces has the own keys of the records' space and of the listed indexes that are defined by fields, by their names.
+	// opaque names the other indexes.
+	spaces map[string][]byte
 	opaque []string
 	docs   *table.Table[document]
 
@@ -95,17 +98,17 @@ func readTable(ctx context.Context, r tikvx.Reader, space []byte) (*openTable, e
 		return nil, errors.New("the keys of " + o.name() + " are not described; " +
 			"declare the table with table.Define, and call Build")
 	}
-	o.stored = tableformat.Stored{Description: d, Parent: o.parent, Prefixes: map[string][]byte{d.Table: o.records}}
+	o.stored, o.spaces = d, map[string][]byte{d.Table: o.records}
 	for _, name := range o.indexes() {
 		key, isUnique := keyOfSpace(name), d.Keys[name].Kind == tableformat.Unique
 		if d.Keys[name].IsFunction() || key == nil || isUnique != o.catalog.Indexes[name].Unique {
 			o.opaque = append(o.opaque, name)
 		} else {
-			o.stored.Prefixes[name] = key
+			o.spaces[name] = key
 		}
 	}
 	var err error
-	o.docs, err = table.FromDescription(o.stored)
+	o.docs, err = table.FromDescription(o.parent, o.description, o.spaces)
 	return o, err
 }
 
@@ -147,7 +150,7 @@ func (o *openTable) key(index string) (none tableKey, _ error) {
 		}
 		name = spaceName(space)
 	}
-	switch prefix := o.stored.Prefixes[name]; {
+	switch prefix := o.spaces[name]; {
 	case prefix != nil:
 		return tableKey{name, prefix, o.stored.Keys[name]}, nil
 	case slices.Contains(o.opaque, name):
