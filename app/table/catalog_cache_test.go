@@ -61,7 +61,7 @@ func TestOnlyAHitProvesItself(t *testing.T) {
 	})
 }
 
-func TestCachedCallsReadTheCatalogTwiceASecond(t *testing.T) {
+func TestCachedCallsReadTheCatalogOnceASecond(t *testing.T) {
 	described := define[rec](table.UniqueOn(userEmails, "Email")).WithCachedCatalog()
 	run(t, func(w world) {
 		w.do(put(described, rec{ID: "1", Email: "x"}))
@@ -71,7 +71,7 @@ func TestCachedCallsReadTheCatalogTwiceASecond(t *testing.T) {
 			w.do(write, miss(described, userEmails.Key("y")), pageOf(described, userEmails.Range()))
 			w.NoErr(errors.Join(w.try(write, app.Pessimistic()), w.db.Batch(w.ctx, write)))
 		}
-		require.Equal(w, []int{6, 6}, []int{catalogs(), descriptions()})
+		require.Equal(w, []int{4, 4}, []int{catalogs(), descriptions()})
 
 		weak := w.snapshot().With(app.ReadCommitted())
 		for _, r := range []app.Reader{ownReader{w.snapshot()}, weak, w.Client("other").SnapshotAt(weak.TS())} {
@@ -126,7 +126,7 @@ func TestCachedDescriptionIsNotChanged(t *testing.T) {
 func TestUncommittedCatalogIsNotCached(t *testing.T) {
 	cached := withEmail.WithCachedCatalog()
 	run(t, func(w world) {
-		tx := w.begin(inOrder(put(cached, rec{ID: "1"}), put(cached, rec{ID: "2"}), pageOf(cached, emails.Range())))
+		tx := w.begin(inOrder(put(withEmail, rec{ID: "1"}), put(cached, rec{ID: "2"}), pageOf(cached, emails.Range())))
 		w.NoErr(tx.Rollback(w.ctx))
 		w.do(put(bare, rec{ID: "1", Email: "x"}))
 		require.ErrorIs(w, w.try(miss(cached, emails.Key("x"))), table.ErrNotReady)

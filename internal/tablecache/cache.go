@@ -12,8 +12,13 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// maxTables bounds the memory of a client that has a table for each tenant.
-const maxTables = 4096
+const (
+	// maxTables bounds the memory of a client that has a table for each tenant.
+	maxTables = 4096
+	// renewalAge is the age from which one call reads the keys again, so that the others need not. An earlier renewal
+	// would load the catalog's store with the reads of many clients.
+	renewalAge = tableformat.CacheAge * 9 / 10
+)
 
 // Keys identifies a table's catalog and description. Description is empty for a program that does not read it.
 type Keys struct{ Catalog, Description string }
@@ -53,7 +58,7 @@ func decide(e entry, ts ports.Timestamp) verdict {
 	switch age := ts.Time().Sub(e.last.Time()); {
 	case e.Catalog == nil, ts < e.first, age >= tableformat.CacheAge:
 		return read
-	case age > tableformat.CacheAge/2 && !e.isRenewing:
+	case age > renewalAge && !e.isRenewing:
 		return renew
 	}
 	return use

@@ -30,8 +30,8 @@ func TestDecide(t *testing.T) {
 		"before the first read": {e, at(0) - 1, read},
 		"at the first read":     {e, at(0), use},
 		"between the reads":     {e, at(700), use},
-		"half a second":         {e, at(1300), use},
-		"over half a second":    {e, at(1301), renew},
+		"not yet due":           {e, at(1700), use},
+		"due":                   {e, at(1701), renew},
 		"being renewed":         {renewing, at(1799), use},
 		"a second":              {renewing, at(1800) - 5, read},
 	} {
@@ -72,14 +72,14 @@ func TestOneCallRenewsAnEntry(t *testing.T) {
 	v := Values{Catalog: []byte("c")}
 	c.Put(Keys{}, at(0), v)
 	reads := 0
-	for ms := 600; ms < 700; ms++ {
+	for ms := 901; ms < 1000; ms++ {
 		if _, found := c.Get(Keys{}, at(ms)); !found {
 			reads++
 		}
 	}
 	require.Equal(t, 1, reads)
-	c.Put(Keys{}, at(600), v)
-	for _, ms := range []int{100, 1100} {
+	c.Put(Keys{}, at(901), v)
+	for _, ms := range []int{100, 1800} {
 		_, found := c.Get(Keys{}, at(ms))
 		require.True(t, found)
 	}
