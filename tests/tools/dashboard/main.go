@@ -23,6 +23,8 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/embed"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/feed"
+	"github.com/tikvx/tikvx/app/table"
+	"github.com/tikvx/tikvx/app/tuple"
 
 	metrics "github.com/tikvx/tikvx/adapters/prometheus"
 )
@@ -225,7 +227,16 @@ func runWorkload(m *metrics.Metrics, gather func() error) error {
 	if err := put(resolver); err != nil {
 		return err
 	}
+	if err := sweep(ctx, resolver); err != nil {
+		return err
+	}
 	return duringFeed(ctx, resolver, gather)
+}
+
+// sweep sweeps an empty table, because only a client that uses one reports the lag of sweeps.
+func sweep(ctx context.Context, db *app.Client) error {
+	ids := tuple.Of1[int64](tuple.New("id"))
+	return table.New(tuple.Space(ids), ids.Key, table.Expiring(tuple.New("end"), time.UnixMilli)).Sweep(ctx, db)
 }
 
 // duringFeed calls gather in a step of a feed, because only a client that runs one reports its lag.
