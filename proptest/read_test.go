@@ -73,7 +73,7 @@ func (s *step) pairs(ctx context.Context, from reader) iter.Seq2[app.KV, error] 
 				return
 			}
 		}
-		if err := it.Close(); err != nil {
+		if err := it.Err(); err != nil {
 			yield(app.KV{}, err)
 		}
 	}

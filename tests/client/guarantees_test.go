@@ -149,6 +149,10 @@ var guarantees = []guarantee{
 	{"Outdated code cannot write", []string{
 		"app/table/TestRollBackAndForward", "app/table/TestNewTableDuringDeployment", "app/table/TestLatePrewrite",
 	}},
+	{"Unknown fields stay", []string{
+		"app/table/TestDeployingANewField", "app/table/TestOnlyMembersThatAreNotZeroAreProtected",
+		"app/table/TestALockedRecordKeepsANewerMember",
+	}},
 	{"Builds can be continued", []string{
 		"app/table/TestSearchKilledBuilder", "app/table/TestBuildContinuesAfterDeadlines",
 		"app/table/TestEndOfAPassIsStored",

@@ -201,7 +201,7 @@ func iteratedKeys(it *tikvx.Iterator) (keys []string, _ error) {
 	for it.Next() {
 		keys = append(keys, string(it.Key()))
 	}
-	return keys, it.Close()
+	return keys, it.Err()
 }
 
 // boundsConfig has a keyspace, so that one client can use both raw and transactional keys.
