@@ -114,6 +114,21 @@ func TestImportsRefuseTheKeysOfTables(t *testing.T) {
 	o.match(load("--ignore-tables", record), "0 ")
 }
 
+func TestADumpCannotRestoreAPartOfADescribedTable(t *testing.T) {
+	t.Parallel()
+	o := newOperator(t, sim.Config{}).withPlainTable()
+	dump, intact := "'"+filepath.Join(t.TempDir(), "dump")+"'", o.data(allSpaces())
+	o.match("dump -o "+dump, "0 ", "table delete people a", "0 ")
+	load, refusal := "load "+dump+asTuples, `2 .*only a part of the table \("people"\)`
+	o.refuses(
+		load+`--prefix '("people", "id", "a")'`, refusal, load+`--prefix '("people", "id")' --replace --yes`, refusal,
+		load+`--prefix '("people", "email")' --overwrite --dry-run`, refusal,
+		load+`--prefix '("login")' --replace --yes`, "0 ", load+`--prefix '("by")' --replace --yes`, "0 ",
+	)
+	o.match(load+`--prefix '("people", "id", "a")' --ignore-tables`, "0 ", load+`--prefix '("people")'`, "0 ")
+	require.Equal(t, intact, o.data(allSpaces()))
+}
+
 // The check reads nothing for a key that is no tuple, and no more for a long script than for a few keys.
 func TestCostOfTheCheckForTables(t *testing.T) {
 	t.Parallel()

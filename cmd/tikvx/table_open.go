@@ -120,13 +120,42 @@ func (o *openTable) whyOpaque(name string) string {
 	return "the index " + name + " has no definition until a program that uses table.Define calls Build"
 }
 
-// checkWritable fails unless the command can maintain all indexes.
-func (o *openTable) checkWritable() error {
+// writeFlags has the flags of the commands that write records or entries.
+type writeFlags struct{ trustsDescription bool }
+
+func (f *writeFlags) addTo(cmd *cobra.Command) *cobra.Command {
+	cmd.Flags().BoolVar(&f.trustsDescription, "trust-description", false,
+		"write even if the first records or entries do not follow the stored\ndefinitions")
+	return cmd
+}
+
+// run runs a job on a table, unless the command cannot maintain all its indexes.
+func (f *writeFlags) run(cmd *cobra.Command, t *target, name string, do func(context.Context, *openTable) error) error {
+	return t.withTable(cmd, name, nil, func(ctx context.Context, o *openTable) error {
+		if err := o.checkWritable(ctx, f.trustsDescription); err != nil {
+			return err
+		}
+		return do(ctx, o)
+	})
+}
+
+// checkWritable fails if a definition is missing, or may be stale. Damage looks like a stale definition, so only the
+// operator can tell whether a repair mends the index or corrupts it.
+func (o *openTable) checkWritable(ctx context.Context, trustsDescription bool) error {
 	if len(o.opaque) > 0 {
 		return usageError("nothing was changed: only its program can write " + o.name() + ", since " +
 			o.whyOpaque(o.opaque[0]))
 	}
-	return nil
+	if trustsDescription {
+		return nil
+	}
+	err := table.CheckDescription(ctx, o.snapshot, o.docs, "if a program that uses table.New has reused this space, "+
+		`only that program can write the table; if "tikvx table describe" shows the right key, `+
+		`run "tikvx table repair" with --trust-description`)
+	if errors.Is(err, table.ErrCorrupt) {
+		return usageError("nothing was changed: " + strings.TrimPrefix(explainTable(err).Error(), "tikvx: "))
+	}
+	return err
 }
 
 // tableKey is the key of a table's records, or of one of its indexes.

@@ -228,7 +228,7 @@ func TestTablePutChecksNestedTypes(t *testing.T) {
 	for members, want := range map[string]string{
 		`"Sizes":{"255":[1,2.5]},"Device":null,"Extra":[{}],"Parts":[{"Node":{"Parts":[]}}]`: "0 $",
 
-		`"Host":"::1"`: "0 .*can check the values of Host", `"Sizes":{"256":[1,2]}`: "2 .*each key",
+		`"Host":"::1"`: "2 .*values of Host.*--unchecked", `"Sizes":{"256":[1,2]}`: "2 .*each key",
 		`"Sizes":[]`:        "2 .*object",
 		`"Sizes":{"1":[1]}`: "2 .*of 2 elements", `"Sizes":{"1":[1,1e39]}`: "2 .*float32", `"Born":"today"`: "2 .*a time",
 		`"Device":"00112233445566778899aabbccddeeff"`: "2 .*a UUID", `"Parts":[7]`: "2 .*an object",
@@ -236,6 +236,7 @@ func TestTablePutChecksNestedTypes(t *testing.T) {
 	} {
 		o.match(`table put node '{"ID":"1",`+members+`}'`, want)
 	}
+	o.match(`table put node '{"ID":"2","Host":"::1"}' --unchecked`, "0 $")
 	for _, err := range nodes.Scan(t.Context(), o.snapshot(), table.Query{Range: space.Sub("id").Range()}) {
 		require.NoError(t, err)
 	}
@@ -324,21 +325,57 @@ func TestTableCheckAndRepair(t *testing.T) {
 	t.Parallel()
 	o := newOperator(t, sim.Config{})
 	intact := o.data(personSpace.Range())
-	const bypass = " --ignore-tables --key-format tuple "
+	const bypass, repair = " --ignore-tables --key-format tuple ", "table repair people --trust-description"
 	o.match(
 		"table check people", "0 3 of 3 indexes checked", "del"+bypass+`'("people", "email", "a@x")'`, "0 $",
 		"table check people", `1 .*run "tikvx table repair".*the key is \("people", "email", "a@x"\)`,
-		"table repair people", "0 3 indexes match", "table check people", "0 ",
+		"table repair people", "2 .*with --trust-description", repair, "0 3 indexes match", "table check people", "0 ",
 	)
 	require.Equal(t, intact, o.data(personSpace.Range()), "the optional index stays optional")
 	o.match(
 		"put"+bypass+`'("people", "id", "c")' '{"ID":"c","Year":"x"}'`, "0 $",
 		"table check people", `1 .*the field Year .*correct the value at \("people", "id", "c"\)`,
 		"put"+bypass+`'("people", "id", "c")' '{"ID":"c","Email":"a@x"}'`, "0 $",
-		"table repair people", `5 .*change the record whose key is \("people", "id", "c"\), and repeat`,
-		`table put people '{"ID":"c","Email":"c@x"}'`, "0 $", "table repair people", "0 ",
+		repair, `5 .*change the record whose key is \("people", "id", "c"\), and repeat`,
+		`table put people '{"ID":"c","Email":"c@x"}' --trust-description`, "0 $", repair, "0 ",
 	)
 	require.NoError(t, people.Check(t.Context(), o.snapshot()))
+}
+
+// A program that uses New does not update the description when it reuses a space.
+func TestTableWithAStaleDefinitionIsNotWritten(t *testing.T) {
+	t.Parallel()
+	o, space := newOperator(t, sim.Config{}), tuple.New("users")
+	ids, names := tuple.Of1[string](space.Sub("id")), tuple.Of1[string](space.Sub("name"))
+	defined := table.Define[person](space, table.ID(ids, "ID"), table.On(names, "Name").Later())
+	plain := func(indexes ...table.Index[person]) *table.Table[person] {
+		return table.New(tuple.Space(ids), func(p person) []byte { return ids.Key(p.ID) }, indexes...)
+	}
+	lower := plain(table.Sorted(tuple.Space(names), func(p person) []byte { return names.Key(strings.ToLower(p.Name)) }))
+	refusesWrites := func(name string) {
+		why := `2 .*nothing was changed.*the keys of \("users", "` + name + `"\).*has reused this space`
+		o.refuses(`table put users '{"ID":"c"}'`, why, "table delete users a", why, "table repair users", why,
+			"table sweep users", why, "table get users a", "[01] ")
+	}
+	require.NoError(t, store(o, defined, person{ID: "a", Name: "Ada"}))
+	require.NoError(t, store(o, plain(), person{ID: "b", Name: "bob"})) // drops the optional index
+
+	// The build stops at its wait, and after a batch of entries and one of records. The index is not ready yet.
+	for range 3 {
+		ctx, stop := context.WithCancel(t.Context())
+		err := lower.Build(ctx, o.db, table.BuildOptions{OnProgress: func(table.Progress) { stop() }})
+		require.ErrorIs(t, err, context.Canceled)
+		require.NoError(t, o.sleep(t.Context(), 2*time.Minute))
+	}
+	o.match("table describe users", "0 .*building")
+	refusesWrites("name")
+	require.NoError(t, lower.Build(t.Context(), o.db, table.BuildOptions{}))
+	refusesWrites("name")
+
+	o.match("delete-range --yes"+asTuples+`--prefix '("users", "id")'`, "0 ")
+	byName := table.New(tuple.Space(ids), func(p person) []byte { return ids.Key(p.Name) })
+	require.NoError(t, store(o, byName, person{ID: "a", Name: "Ada"}))
+	refusesWrites("id")
 }
 
 func TestTableSweep(t *testing.T) {
