@@ -229,7 +229,7 @@ func TestTablePutChecksNestedTypes(t *testing.T) {
 		`"Sizes":{"255":[1,2.5]},"Device":null,"Extra":[{}],"Parts":[{"Node":{"Parts":[]}}]`: "0 $",
 
 		`"Host":"::1"`: "2 .*values of Host.*--unchecked", `"Sizes":{"256":[1,2]}`: "2 .*each key",
-		`"Sizes":[]`:        "2 .*object",
+		`"Sizes":[]`: "2 .*object", `"Extra":[1e999]`: "2 .*float64",
 		`"Sizes":{"1":[1]}`: "2 .*of 2 elements", `"Sizes":{"1":[1,1e39]}`: "2 .*float32", `"Born":"today"`: "2 .*a time",
 		`"Device":"00112233445566778899aabbccddeeff"`: "2 .*a UUID", `"Parts":[7]`: "2 .*an object",
 		`"Parts":[{"Node":{"Parts":[{"Nod":null}]}}]`: `2 .*no member "Parts.Nod"`,
