@@ -19,8 +19,8 @@ import (
 // steps, where a second matters.
 type fleet struct {
 	deployment
-	// releases lists the writers' declarations.
-	releases []recs
+	// old is the release without indexes, and next the one with both. Neither uses a cache.
+	old, next recs
 	// busyUntil is when the processes rest. isStopped keeps them from starting calls, and running counts their calls.
 	busyUntil time.Time
 	isStopped bool
@@ -32,19 +32,24 @@ type fleet struct {
 // restoringKey exists from before a restore until it has succeeded. It lies outside the restored range.
 const restoringKey = "restoring"
 
-// An operator drops, builds, loads and flashes back under all faults, while writers and readers use their caches.
+// An operator drops, builds, loads and flashes back under all faults, while writers and readers use their caches. The
+// table is declared with New or with Define.
 func TestCachedCatalogsUnderFaults(t *testing.T) {
 	simtest.Check(t, sim.Config{}, inWorld(func(w world) {
-		f := &fleet{deployment: deployment{world: w, kind: kinds[0]}}
-		f.releases = []recs{bare.WithCachedCatalog(), full, full.WithCachedCatalog()}
-		f.table = f.releases[2]
+		f := &fleet{deployment: deployment{world: w, kind: kinds[0]}, old: bare, next: full}
+		if w.Seed()%2 == 1 {
+			f.records, f.sorted, f.unique = userIDs, userCities, userEmails
+			f.old = define[rec]()
+			f.next = define[rec](table.On(userCities, "City"), table.UniqueOn(userEmails, "Email").OmitZero())
+		}
+		f.table = f.next.WithCachedCatalog()
 		f.run()
 	}))
 }
 
 func (f *fleet) run() {
 	var points [][2]job
-	for _, release := range []recs{bare, full} {
+	for _, release := range []recs{f.old, f.next} {
 		f.NoErr(f.build(release))
 		f.do(saveWithCopy(release, rec{ID: fmt.Sprint(len(points)), City: "c0"}))
 		load, flashback := f.restorePoint(allTables)
@@ -57,7 +62,7 @@ func (f *fleet) run() {
 		return exact(data)
 	})
 	f.end = time.Now().Add(time.Hour)
-	for i, release := range f.releases {
+	for i, release := range []recs{f.old.WithCachedCatalog(), f.next, f.table} {
 		f.keepBusy(fmt.Sprint("writer", i), func(ctx context.Context, db *app.Client) error {
 			return f.write(ctx, db, release)
 		})
@@ -69,9 +74,9 @@ func (f *fleet) run() {
 			time.Sleep(time.Second)
 			switch f.Choose(4) {
 			case 0, 1:
-				_ = bare.DropUndeclared(ctx, f.db)
+				_ = f.old.DropUndeclared(ctx, f.db)
 			case 2:
-				_ = full.Build(ctx, f.db, table.BuildOptions{})
+				_ = f.next.Build(ctx, f.db, table.BuildOptions{})
 			case 3:
 				f.restore(ctx, points[f.Choose(len(points))])
 			}

@@ -92,7 +92,8 @@ func (d deployment) write(ctx context.Context, db *app.Client, t recs) error {
 	}
 	change := saveWithCopy(t, r)
 	if d.Choose(4) == 1 {
-		change = inOrder(del(t, r.ID), bypass(copies.Key(r.ID), ""))
+		remove := func(ctx context.Context, tx *app.Txn) error { return t.Delete(ctx, tx, d.records.Key(r.ID)) }
+		change = inOrder(remove, bypass(copies.Key(r.ID), ""))
 	}
 	seconds := []time.Duration{0, 0, 0, 0, 0, 3, 20, 75}[d.Choose(8)]
 	pause := func(context.Context, *app.Txn) error { time.Sleep(seconds * time.Second); return nil }
@@ -103,7 +104,7 @@ func (d deployment) write(ctx context.Context, db *app.Client, t recs) error {
 		return db.Update(ctx, inOrder(func(ctx context.Context, tx *app.Txn) error {
 			return errorOf(tx.Exists(ctx, []byte("x")))
 		}, pause, func(ctx context.Context, tx *app.Txn) error {
-			return except(errorOf(tx.GetForUpdate(ctx, ids.Key(r.ID))), app.ErrNotFound)
+			return except(errorOf(tx.GetForUpdate(ctx, d.records.Key(r.ID))), app.ErrNotFound)
 		}, change, pause), app.Pessimistic())
 	}
 	return db.Update(ctx, inOrder(change, pause))
@@ -159,7 +160,7 @@ func (d deployment) finishBuild() {
 			d.NoErr(err)
 			break
 		}
-		id, err := ids.Parse(e.Value)
+		id, err := d.records.Parse(e.Value)
 		d.NoErr(err)
 		d.do(saveWithCopy(d.table, rec{ID: id}))
 	}

@@ -114,25 +114,30 @@ func except(err error, allowed ...error) error {
 
 // stateOf returns the state of the index with the given one-element name, or "".
 func stateOf(data map[string][]byte, index string) string {
+	return stateIn(data[string(catalogKey)], tuple.New(index))
+}
+
+// stateIn returns the state of an index in a stored catalog, or "".
+func stateIn(catalog []byte, index tuple.Space) string {
 	var c struct {
 		Indexes map[string]struct{ State string }
 	}
-	_ = json.Unmarshal(data[string(catalogKey)], &c) // a missing catalog lists nothing
-	return c.Indexes[`("`+index+`")`].State
+	_ = json.Unmarshal(catalog, &c) // a missing catalog lists nothing
+	return c.Indexes[index.String()].State
 }
 
 // exact is the invariant, written without the package: a ready index has exactly the entries of the records.
 func exact(data map[string][]byte) error {
 	for _, ix := range []struct {
-		name   string
-		space  tuple.Of1[string]
-		unique bool
-		words  func(rec) []string
+		records, space tuple.Of1[string]
+		unique         bool
+		words          func(rec) []string
 	}{
-		{"city", cities, false, cityOf}, {"email", emails, true, emailOf},
-		{"tag", tags, false, tagsOf}, {"alias", aliases, true, aliasesOf},
+		{ids, cities, false, cityOf}, {ids, emails, true, emailOf},
+		{ids, tags, false, tagsOf}, {ids, aliases, true, aliasesOf},
+		{userIDs, userCities, false, cityOf}, {userIDs, userEmails, true, emailOf},
 	} {
-		if stateOf(data, ix.name) != "ready" {
+		if stateIn(data[string(tuple.Space(ix.records).Key())], tuple.Space(ix.space)) != "ready" {
 			continue
 		}
 		want, got := map[string]string{}, map[string]string{}
@@ -140,7 +145,7 @@ func exact(data map[string][]byte) error {
 			if ix.space.Range().Contains([]byte(key)) {
 				got[key] = string(value)
 			}
-			if !ids.Range().Contains([]byte(key)) {
+			if !ix.records.Range().Contains([]byte(key)) {
 				continue
 			}
 			var r rec
@@ -177,12 +182,12 @@ func aliasesOf(r rec) []string { return strings.Fields(r.Email) }
 // kind is a table with a sorted index of City and a unique index of Email, and the words that these indexes list.
 type kind struct {
 	table                    recs
-	sorted, unique           tuple.Of1[string]
+	records, sorted, unique  tuple.Of1[string]
 	sortedWords, uniqueWords func(rec) []string
 }
 
 // kinds has a table with one key for a record in each index, and one with several.
-var kinds = []kind{{full, cities, emails, cityOf, emailOf}, {tagged, tags, aliases, tagsOf, aliasesOf}}
+var kinds = []kind{{full, ids, cities, emails, cityOf, emailOf}, {tagged, ids, tags, aliases, tagsOf, aliasesOf}}
 
 // world is a simulated cluster with a client.
 type world struct {
