@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -22,11 +23,13 @@ type fleet struct {
 	// old is the release without indexes, and next the one with both. Neither uses a cache.
 	old, next recs
 	// busyUntil is when the processes rest. isStopped keeps them from starting calls, and running counts their calls.
-	busyUntil time.Time
-	isStopped bool
-	running   int
+	busyUntil atomic.Pointer[time.Time]
+	isStopped atomic.Bool
+	running   atomic.Int32
 	// inDoubtUntil is the time until which a commit with an unknown outcome can still take effect.
-	inDoubtUntil time.Time
+	inDoubtUntil atomic.Pointer[time.Time]
+	// isDone is set once the operator has made the last step.
+	isDone atomic.Bool
 }
 
 // restoringKey exists from before a restore until it has succeeded. It lies outside the restored range.
@@ -61,7 +64,8 @@ func (f *fleet) run() {
 		}
 		return exact(data)
 	})
-	f.end = time.Now().Add(time.Hour)
+	f.busyUntil.Store(new(time.Now()))
+	f.inDoubtUntil.Store(new(time.Now()))
 	for i, release := range []recs{f.old.WithCachedCatalog(), f.next, f.table} {
 		f.keepBusy(fmt.Sprint("writer", i), func(ctx context.Context, db *app.Client) error {
 			return f.write(ctx, db, release)
@@ -70,7 +74,7 @@ func (f *fleet) run() {
 	f.keepBusy("reader", func(ctx context.Context, db *app.Client) error { return db.View(ctx, f.read) })
 	f.Go("operator", func(ctx context.Context) error {
 		for range 4 {
-			f.busyUntil = time.Now().Add(3 * time.Second)
+			f.busyUntil.Store(new(time.Now().Add(3 * time.Second)))
 			time.Sleep(time.Second)
 			switch f.Choose(4) {
 			case 0, 1:
@@ -80,10 +84,10 @@ func (f *fleet) run() {
 			case 3:
 				f.restore(ctx, points[f.Choose(len(points))])
 			}
-			f.busyUntil = time.Now().Add(time.Second)
+			f.busyUntil.Store(new(time.Now().Add(time.Second)))
 			time.Sleep(time.Second)
 		}
-		f.end = time.Now()
+		f.isDone.Store(true)
 		return nil
 	})
 	f.WaitFor(15*time.Second, 30*time.Minute)
@@ -94,16 +98,16 @@ func (f *fleet) run() {
 func (f *fleet) keepBusy(name string, call job) {
 	db := f.Client(name)
 	f.Go(name, func(ctx context.Context) error {
-		for time.Now().Before(f.end) {
+		for !f.isDone.Load() {
 			time.Sleep(time.Duration(1+f.Choose(4)) * 100 * time.Millisecond)
-			if f.isStopped || time.Now().After(f.busyUntil) {
+			if f.isStopped.Load() || time.Now().After(*f.busyUntil.Load()) {
 				continue
 			}
-			f.running++
+			f.running.Add(1)
 			err := call(ctx, db)
-			f.running--
+			f.running.Add(-1)
 			if app.OutcomeOf(err) == app.Unknown {
-				f.inDoubtUntil = time.Now().Add(time.Minute)
+				f.inDoubtUntil.Store(new(time.Now().Add(time.Minute)))
 			}
 			if errors.Is(err, table.ErrCorrupt) || errors.Is(err, app.ErrMisuse) {
 				return err
@@ -123,10 +127,10 @@ func (f *fleet) write(ctx context.Context, db *app.Client, t recs) error {
 
 // restore stops the fleet, as the manual demands, and starts it again as soon as a load or a flashback has ended.
 func (f *fleet) restore(ctx context.Context, point [2]job) {
-	for f.isStopped = true; f.running > 0; {
+	for f.isStopped.Store(true); f.running.Load() > 0; {
 		time.Sleep(100 * time.Millisecond)
 	}
-	time.Sleep(time.Until(f.inDoubtUntil))
+	time.Sleep(time.Until(*f.inDoubtUntil.Load()))
 	persist := func(call func() error) {
 		for attempt := 0; call() != nil; attempt++ {
 			require.Less(f, attempt, 30)
@@ -143,5 +147,5 @@ func (f *fleet) restore(ctx context.Context, point [2]job) {
 		return err
 	})
 	persist(func() error { return f.try(bypass([]byte(restoringKey), "")) })
-	f.isStopped = false
+	f.isStopped.Store(false)
 }
