@@ -149,13 +149,13 @@ var guarantees = []guarantee{
 	{"Outdated code cannot write", []string{
 		"app/table/TestRollBackAndForward", "app/table/TestNewTableDuringDeployment", "app/table/TestLatePrewrite",
 	}},
-	{"Unknown fields stay", []string{
-		"app/table/TestDeployingANewField", "app/table/TestOnlyMembersThatAreNotZeroAreProtected",
-		"app/table/TestALockedRecordKeepsANewerMember",
-	}},
 	{"Builds can be continued", []string{
 		"app/table/TestSearchKilledBuilder", "app/table/TestBuildContinuesAfterDeadlines",
 		"app/table/TestEndOfAPassIsStored",
+	}},
+	{"Unknown fields stay", []string{
+		"app/table/TestDeployingANewField", "app/table/TestOnlyMembersThatAreNotZeroAreProtected",
+		"app/table/TestALockedRecordKeepsANewerMember",
 	}},
 	{"Records expire on time", []string{
 		"app/table/TestExpiryModel", "app/table/TestExpiredRecordsAreAbsentWithoutASweep",
