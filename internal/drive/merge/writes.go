@@ -20,7 +20,7 @@ func (s *store) admitWrite(hdr *ports.Header, w *raw.Write, m *member) (t Ticket
 	now, c := s.merger.timers.Now(), classOf(hdr, "")
 	key := laneKey{region: hdr.Region.ID, verb: w.Verb, forCAS: w.ForCAS, expires: w.Expires}
 	s.mu.Lock()
-	wait := s.latency.maxWriteWait(now)
+	wait := s.latency.maxWriteWait(now, s.lanes[key].unanswered)
 	if open := s.lanes[key].open; pay(&s.debt) || open != nil && !open.writes.Admits(w, hdr.API) {
 		wait = 0
 	}

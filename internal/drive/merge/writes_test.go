@@ -240,3 +240,10 @@ func TestConcurrentWritesEndOnce(t *testing.T) {
 	require.Equal(t, joined.Load(), ended.Load())
 	r.requireNoLanes()
 }
+
+func TestWritesGatherBehindALongLaneBeforeTheFirstAnswer(t *testing.T) {
+	r := newRig(t)
+	r.admitMany(1, put("k"))
+	r.advance(ms)
+	r.requireUnmerged(longLane-1, func(int) ports.Request { return put("k") })
+}
