@@ -179,6 +179,7 @@ func TestRestoreKeepsKeyAndEffectsTogether(t *testing.T) {
 				simulate(t, sim.Config{}, func(s *service) {
 					f := tally{service: s, key: c.key, totals: strings.Fields(c.totals)}
 					f.addFile("1")
+					s.put([]byte("app/people/0"), []byte("x"))
 					restore := prepare(f, prefix(c.restored))
 					s.put([]byte("app/people/1"), []byte("x"))
 					if !c.isIdle {
@@ -211,6 +212,9 @@ func TestRestoreIsRefusedOrRight(t *testing.T) {
 		restored := app.KeyRange{Start: []byte(bounds.Draw(r, "from")), End: []byte(bounds.Draw(r, "to"))}
 		if restored.Empty() {
 			restored.End = nil
+		}
+		if len(restored.Start)+len(restored.End) == 0 {
+			restored = app.KeyRange{} // not the range of an empty prefix
 		}
 		before, after := rapid.IntRange(0, 1).Draw(r, "files before"), rapid.IntRange(0, 1).Draw(r, "files after")
 		result := simtest.Try(t, sim.Config{}, 1, func(w *simtest.World, db *app.Client) {
