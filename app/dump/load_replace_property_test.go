@@ -120,8 +120,9 @@ func (c *replaceCase) draw(db *app.Client) {
 	now, err := db.Timestamp(c.w.Context())
 	c.w.NoErr(err)
 	var rows []string
-	sum := dumpfile.NewChecksum()
+	sum, hasRowInRange := dumpfile.NewChecksum(), false
 	for _, k := range slices.Sorted(maps.Keys(pairs)) {
+		hasRowInRange = hasRowInRange || selected.Contains([]byte(k))
 		p := dumpfile.Pair{Key: []byte(k), Value: []byte(pairs[k])}
 		if c.raw && !strings.Contains(k, "+") {
 			p.Expires = []int64{0, 0, now.Time().Unix() + 3600, 1}[c.random.IntN(4)]
@@ -135,7 +136,7 @@ func (c *replaceCase) draw(db *app.Client) {
 	if !isDump || c.opts.Edited {
 		c.random.Shuffle(len(rows), func(i, j int) { rows[i], rows[j] = rows[j], rows[i] })
 	}
-	if !isDump && len(rows) == 0 { // only a dump may have no rows
+	if !isDump && !hasRowInRange { // only a dump may have none
 		isDump, c.opts.Edited = true, true
 	}
 	text := strings.Join(rows, "")
