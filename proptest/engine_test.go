@@ -122,10 +122,11 @@ func (tx *openTxn) engineCall(ctx context.Context, r *result) {
 	}
 	list := func(writes iter.Seq2[app.Write, error]) {
 		for w, err := range writes {
-			if r.err = err; err == nil {
-				entry := write{value: take(w.Value), deleted: w.Deleted, marks: w.Marks}
-				r.writes = append(r.writes, formatWrite(take(w.Key), entry))
+			if r.err = err; err != nil {
+				return
 			}
+			entry := write{value: take(w.Value), deleted: w.Deleted, marks: w.Marks}
+			r.writes = append(r.writes, formatWrite(take(w.Key), entry))
 		}
 	}
 	switch s.verb {

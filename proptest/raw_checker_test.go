@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/app"
@@ -175,16 +174,13 @@ func (ck *rawChecker) checkTTL(r *result) string {
 		return ck.checkError(r)
 	}
 	k, began, ended := ck.key(&r.step), secondOf(r.began), secondOf(r.ended)
-	least, most := storedSeconds(r.ttl), storedSeconds(r.ttl)
-	if r.ttl == time.Second { // also the result during a key's last second
-		least = 1
-	}
+	left := storedSeconds(r.ttl)
 	k.advance(ended)
 	if !k.filter(func(p *possibleState) bool {
 		if absent || !p.found || r.ttl == 0 {
 			return absent != p.found && (absent || p.max == never)
 		}
-		p.min, p.max = max(p.min, began+least), min(p.max, ended+most)
+		p.min, p.max = max(p.min, began+left), min(p.max, ended+left)
 		return p.min <= p.max
 	}) {
 		return fmt.Sprintf("%s (%v) for %s", r.ttl, r.err, k)

@@ -95,8 +95,8 @@ func seconds(ttl time.Duration) second {
 
 // storedSeconds returns the TTL that a store counts for a write with the option [app.TTL].
 func storedSeconds(ttl time.Duration) second {
-	if ttl == 0 {
-		return 0
+	if ttl <= time.Millisecond { // that of a key's last second
+		return seconds(ttl)
 	}
 	return seconds(ttl) + 1
 }
