@@ -244,10 +244,11 @@ func TestTablePutChecksNestedTypes(t *testing.T) {
 
 // mixed has a field of each type that a key can have.
 type mixed struct {
-	Tenant  uuid.UUID `json:"tenant"`
-	Number  int64     `json:"-,"`
-	Text    string    `json:"te.xt,omitempty"`
-	Small   int8      `json:",omitzero"`
+	Tenant uuid.UUID `json:"tenant"`
+	//lint:ignore SA5008 encoding/json names this member "-"
+	Number  int64  `json:"-,"`
+	Text    string `json:"te.xt,omitempty"`
+	Small   int8   `json:",omitzero"`
 	Large   uint64
 	Flag    *bool `json:",omitempty"`
 	Score   float64

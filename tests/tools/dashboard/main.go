@@ -123,7 +123,7 @@ func checkQuery(query string, known map[string][]string, used map[string]bool) e
 			problems = append(problems, fmt.Errorf(`%s lacks job="$job"`, s.Name))
 		}
 		for _, m := range s.LabelMatchers {
-			if m.Name != labels.MetricName && !selectsJob(m) && !slices.Contains(known[name], m.Name) {
+			if m.Name != "__name__" && !selectsJob(m) && !slices.Contains(known[name], m.Name) {
 				problems = append(problems, fmt.Errorf("%s has no label %s", name, m.Name))
 			}
 		}
