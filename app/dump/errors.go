@@ -90,7 +90,7 @@ type LoadError struct {
 	// Written is the number of pairs that the call wrote, and Deleted the number of keys that it deleted. InDoubt is
 	// the number of further writes and deletes whose outcome is unknown.
 	Written, Deleted, InDoubt int64
-	// MayArriveLate is set if a raw write in doubt can still take effect, even after another load has succeeded. It then
+	// MayArriveLate is set if a raw write of unknown outcome can still take effect, even after another load. It then
 	// undoes newer writes of its keys. A split of its region rules that out; see [Load].
 	MayArriveLate bool
 	// Err is the cause. Unless the load is Atomic, its outcome concerns only the batch that failed.
