@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 
 	"github.com/tikvx/tikvx"
@@ -39,10 +40,13 @@ func (d *demoRun) transfer(ctx context.Context, from, to int, amount uint64, rec
 		var balances [2]uint64
 		for i, key := range keys {
 			value, err := tx.Get(ctx, key)
+			if err == nil || errors.Is(err, tikvx.ErrNotFound) {
+				read := check.Read{TS: tx.StartTS(), Key: string(key), Found: err == nil, Value: string(value)}
+				t.Reads = append(t.Reads, read)
+			}
 			if err != nil {
 				return err
 			}
-			t.Reads = append(t.Reads, check.Read{TS: tx.StartTS(), Key: string(key), Found: true, Value: string(value)})
 			balances[i] = binary.BigEndian.Uint64(value)
 		}
 		moved := min(amount, balances[0])
@@ -57,7 +61,7 @@ func (d *demoRun) transfer(ctx context.Context, from, to int, amount uint64, rec
 	case tikvx.Committed:
 		t.Txn.Outcome = check.Committed
 	case tikvx.Aborted:
-		t.Txn.Outcome = check.Aborted
+		t.Txn.Outcome, t.Txn.Note = check.Aborted, t.Err.Error()
 	default:
 		t.Txn.Outcome, t.Txn.Note = check.Unknown, t.Err.Error()
 	}

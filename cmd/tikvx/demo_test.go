@@ -16,6 +16,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/embed"
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/internal/check"
 )
 
 // The demo passes its own check, and draws no progress bar without a terminal. The test runs in virtual time, so that
@@ -49,6 +50,19 @@ func TestDemoCommitsFast(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, want, commit.Mode)
 	}
+}
+
+// The checkers see only the history, so it must also have the answers that end a transfer.
+func TestDemoRecordsAMissingAccount(t *testing.T) {
+	db, _, err := embed.Open(sim.Config{}, demoOptions()...)
+	require.NoError(t, err)
+	defer func() { require.NoError(t, db.Close(context.Background())) }()
+	d := &demoRun{db: db}
+	got := d.transfer(t.Context(), 7, 8, 1, "first")
+	require.ErrorIs(t, got.Err, app.ErrNotFound)
+	require.Equal(t, []check.Read{{TS: got.Txn.Start, Key: "account/00007", Found: false}}, got.Reads)
+	require.Equal(t, check.Aborted, got.Txn.Outcome)
+	require.Equal(t, got.Err.Error(), got.Txn.Note)
 }
 
 func TestDemoFailsIfOutputFails(t *testing.T) {
