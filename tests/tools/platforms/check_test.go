@@ -1,6 +1,9 @@
 package main
 
 import (
+	"os"
+	"os/exec"
+	"regexp"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -21,4 +24,17 @@ func TestUnknownPlatformIsRejected(t *testing.T) {
 		_, err := checkAll([]string{platform}, "./testdata/faults")
 		require.EqualError(t, err, platform+": a platform is GOOS/GOARCH")
 	}
+}
+
+// Only the nightly run executes the script, so the gate would not otherwise notice that a package has moved.
+func TestScriptNamesPackagesThatExist(t *testing.T) {
+	script, err := os.ReadFile("run")
+	require.NoError(t, err)
+	patterns := regexp.MustCompile(`fused_in (\./[^)]*)\)`).FindSubmatch(script)
+	require.NotNil(t, patterns)
+	list := exec.Command("bash", "-c", "go list -find "+string(patterns[1])+" >/dev/null")
+	list.Dir = "../../.."
+	complaints, err := list.CombinedOutput()
+	require.NoError(t, err, "%s", complaints)
+	require.NotContains(t, string(complaints), "matched no packages")
 }
