@@ -38,6 +38,7 @@ func TestTree(t *testing.T) {
 	}
 	require.Empty(t, unused, "unused exceptions")
 	require.ElementsMatch(t, surface, importable(pkgs), "list a package that users need, and put any other in internal")
+	require.Empty(t, unshared(pkgs, unbuilt), "move each package to the internal of the only folder that uses it")
 	require.Empty(t, innerLayerDeps(g), "ports, core and app depend only on the standard library and x/text")
 	require.Empty(t, extraModules(g), "the root package brings modules that kvproto, grpc and pd/client do not")
 }

@@ -208,3 +208,19 @@ func TestImportablePackages(t *testing.T) {
 	require.NoError(t, err)
 	require.ElementsMatch(t, []string{"app/new", "extra"}, importable(pkgs))
 }
+
+func TestUnshared(t *testing.T) {
+	sources := map[string][]byte{}
+	for file, imported := range map[string]string{
+		"app/a.go": "alone", "app/lease/a.go": "alone", "internal/alone/a_test.go": "alone",
+		"app/b.go": "shared", "cmd/tikvx/b.go": "shared",
+		"app/c.go": "tested", "tests/client/c_test.go": "tested",
+		"internal/shared/d.go": "helper",
+		"e.go":                 "root",
+	} {
+		sources[file] = []byte(`package a; import _ "` + module + "/internal/" + imported + `"`)
+	}
+	pkgs, err := parseTree(sources)
+	require.NoError(t, err)
+	require.Equal(t, map[string]string{"internal/alone": "app"}, unshared(pkgs))
+}

@@ -1,6 +1,7 @@
 package arch
 
 import (
+	"maps"
 	"slices"
 	"strings"
 )
@@ -27,6 +28,36 @@ func importable(pkgs map[string]*pkg) []string {
 		}
 	}
 	return paths
+}
+
+// unshared maps each package of the top-level internal that only one other top-level folder imports to that folder.
+// Tests count as importers, since they cannot import another folder's internal either.
+func unshared(trees ...map[string]*pkg) map[string]string {
+	users := map[string]map[string]bool{}
+	for _, pkgs := range trees {
+		for _, p := range pkgs {
+			folder, _, _ := strings.Cut(p.path, "/")
+			for _, f := range slices.Concat(p.files, p.tests) {
+				for _, spec := range f.ast.Imports {
+					own, ok := ownPath(strings.Trim(spec.Path.Value, "\"`"))
+					if !ok || !within(own, "internal") || own == p.path {
+						continue
+					}
+					if users[own] == nil {
+						users[own] = map[string]bool{}
+					}
+					users[own][folder] = true
+				}
+			}
+		}
+	}
+	sole := map[string]string{}
+	for path, folders := range users {
+		if len(folders) == 1 && !folders["internal"] && !folders["."] {
+			sole[path] = slices.Collect(maps.Keys(folders))[0]
+		}
+	}
+	return sole
 }
 
 // checkDeprecated rejects deprecation notices. A name that is replaced goes, with a step in the changelog. The module
