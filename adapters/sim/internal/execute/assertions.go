@@ -72,7 +72,7 @@ package execute
 //
 // # Bounds with a meaning of their own
 //
-// The other commands survive a reversed range, but check.Invariants reports it in any request.
+// The other commands survive a reversed range, but monitor.Invariants reports it in any request.
 //
 //   - A registration with an empty or undecodable bound covers its whole region (cdc: service.rs: handle_register). One
 //     that ends at the encoded empty key gets the rows of all later keys. See feed.registration.clip.
