@@ -45,8 +45,9 @@ type Batch struct {
 	// take effect. A call that leaves stays in these lists.
 	waiting, accepted []*Call
 	contents
-	// rejected is the set of keys that the runs have written which were too late or too large, stored as tombstones.
-	rejected buffer.Buffer
+	// contested is the set of the keys, stored as tombstones, of the runs that share a key with another run, or that were
+	// too late or too large.
+	contested buffer.Buffer
 
 	// notBefore is the end of the batch's backoff. retry computes the backoff of the batch that repeats this one.
 	notBefore ports.Instant
@@ -172,12 +173,17 @@ func (b *Batch) endRun(c *Call, now ports.Instant) {
 
 // offer takes a run that needs the commit.
 func (b *Batch) offer(c *Call, now ports.Instant) {
+	if b.sharesKey(c) {
+		c.contend()
+		b.contest(c)
+	}
 	pace := &b.config.Pace
 	switch {
 	case b.phase != running:
 		b.reject(c)
 		return
 	case !c.MayJoin(now, pace):
+		b.contest(c)
 		c.state = Alone
 		return
 	case b.closeBy == ports.Never: // other functions may be as slow as the first
@@ -257,17 +263,26 @@ func (b *Batch) accept(c *Call) {
 
 // reject ends a run that is too late or too large for the batch.
 func (b *Batch) reject(c *Call) {
-	contends := c.isRerun || b.isStale(c) || c.writesAny(b.writes.Commits) || c.writesAny(b.rejected.Commits)
-	if c.writes.Size() <= maxBytes {
-		for key := range c.writtenKeys {
-			b.rejected.Delete(key)
-		}
-	}
 	c.failures++
-	if contends {
+	if b.sharesKey(c) {
 		b.wake(c, Postponed)
 	} else {
 		b.wake(c, Alone)
+	}
+	b.contest(c)
+}
+
+// sharesKey reports whether a run would conflict with an earlier run of the batch, if its call ran alone.
+func (b *Batch) sharesKey(c *Call) bool {
+	return c.isRerun || b.isStale(c) || c.writesAny(b.writes.Commits) || c.writesAny(b.contested.Commits)
+}
+
+// contest adds the keys of a run to the contested ones, unless the run fits into no batch.
+func (b *Batch) contest(c *Call) {
+	if c.writes.Size() <= maxBytes {
+		for key := range c.writtenKeys {
+			b.contested.Delete(key)
+		}
 	}
 }
 

@@ -47,6 +47,9 @@ func (b *Batch) Close(now ports.Instant) *Commit {
 	commit := &Commit{Calls: b.accepted, Writes: b.writes, Locks: b.locks.Take(), Within: b.within()}
 	leaveAt := ports.Never
 	for _, c := range b.accepted {
+		if !c.contends && c.writesAny(b.contested.Commits) { // a later run has the same key
+			c.contend()
+		}
 		leaveAt, commit.Deadline = min(leaveAt, c.leaveAt), max(commit.Deadline, c.deadline)
 		if b.validates(c) {
 			commit.Reads.Add(c.keys, c.ranges)
@@ -164,7 +167,7 @@ func (b *Batch) regroup(now ports.Instant, calls []*Call, result *Result, random
 	var suspects, others []*Call
 	for _, c := range calls {
 		if isConflict {
-			c.contends, c.leaveAt = true, c.deadline
+			c.contend()
 		} else {
 			c.failures++
 		}
