@@ -45,8 +45,8 @@ type Batch struct {
 	// take effect. A call that leaves stays in these lists.
 	waiting, accepted []*Call
 	contents
-	// contested is the set of the keys, stored as tombstones, of the runs that share a key with another run, or that were
-	// too late or too large.
+	// contested is the set of the keys, stored as tombstones, of the runs that would conflict with an earlier run if they
+	// ran alone, and of those that were too late or too large.
 	contested buffer.Buffer
 
 	// notBefore is the end of the batch's backoff. retry computes the backoff of the batch that repeats this one.
@@ -173,11 +173,11 @@ func (b *Batch) endRun(c *Call, now ports.Instant) {
 
 // offer takes a run that needs the commit.
 func (b *Batch) offer(c *Call, now ports.Instant) {
-	if b.sharesKey(c) {
-		c.contend()
+	pace := &b.config.Pace
+	if b.writesSameKey(c) || b.config.Serializable && b.sharesKey(c) { // alone, it would conflict with that run
+		c.stayLonger(pace)
 		b.contest(c)
 	}
-	pace := &b.config.Pace
 	switch {
 	case b.phase != running:
 		b.reject(c)
@@ -272,9 +272,12 @@ func (b *Batch) reject(c *Call) {
 	b.contest(c)
 }
 
-// sharesKey reports whether a run would conflict with an earlier run of the batch, if its call ran alone.
-func (b *Batch) sharesKey(c *Call) bool {
-	return c.isRerun || b.isStale(c) || c.writesAny(b.writes.Commits) || c.writesAny(b.contested.Commits)
+// sharesKey reports whether a run has read or written a key that an earlier run has written.
+func (b *Batch) sharesKey(c *Call) bool { return c.isRerun || b.isStale(c) || b.writesSameKey(c) }
+
+// writesSameKey reports whether a run has written or locked a key that an earlier run has written.
+func (b *Batch) writesSameKey(c *Call) bool {
+	return c.writesAny(b.writes.Commits) || c.writesAny(b.contested.Commits)
 }
 
 // contest adds the keys of a run to the contested ones, unless the run fits into no batch.

@@ -47,8 +47,8 @@ func (b *Batch) Close(now ports.Instant) *Commit {
 	commit := &Commit{Calls: b.accepted, Writes: b.writes, Locks: b.locks.Take(), Within: b.within()}
 	leaveAt := ports.Never
 	for _, c := range b.accepted {
-		if !c.contends && c.writesAny(b.contested.Commits) { // a later run has the same key
-			c.contend()
+		if c.writesAny(b.contested.Commits) { // the first run of a key could not know of the later ones
+			c.stayLonger(&b.config.Pace)
 		}
 		leaveAt, commit.Deadline = min(leaveAt, c.leaveAt), max(commit.Deadline, c.deadline)
 		if b.validates(c) {
@@ -166,10 +166,11 @@ func (b *Batch) regroup(now ports.Instant, calls []*Call, result *Result, random
 	isConflict := failure.Code == sm.FailConflict && result.Cause != nil
 	var suspects, others []*Call
 	for _, c := range calls {
-		if isConflict {
-			c.contend()
-		} else {
+		switch {
+		case !isConflict:
 			c.failures++
+		case isSuspect(c), c.writesAny(b.contested.Commits):
+			c.contends, c.leaveAt = true, c.deadline
 		}
 		switch {
 		case isSuspect(c), !isKnown && c.follows:

@@ -7,6 +7,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx/core/batch"
+	"github.com/tikvx/tikvx/core/serial"
+	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/core/txn"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -28,8 +31,7 @@ func TestTimeLimitsFollowTheCallWithTheLeastTime(t *testing.T) {
 	require.False(t, b.Add(new(batch.Call), 0))
 	b.Start(0)
 	for i, closeAt := range []ports.Instant{ms(21), 0} {
-		p, run := []program{"pa", "pb"}[i], &sharedRun{earlier: calls[i].Begin()}
-		calls[i].End(ms(1), run.summary(p, p.run("A", run)))
+		endRun(&calls[i], []program{"pa", "pb"}[i], ms(1))
 		require.Equal(t, closeAt, b.CloseAt())
 	}
 	commit := b.Close(ms(2))
@@ -38,23 +40,66 @@ func TestTimeLimitsFollowTheCallWithTheLeastTime(t *testing.T) {
 	require.Equal(t, []batch.State{batch.Unknown, batch.Accepted}, []batch.State{calls[0].State(), calls[1].State()})
 }
 
-// Commits take 10 ms, and each call has 400 ms. The runs of the second and third call end after half of that time.
-func TestCallsThatShareAKeyStayUntilTheirDeadlines(t *testing.T) {
-	var config batch.Config
+// startedBatch returns a running batch of n calls with 400 ms each. Commits take 10 ms.
+func startedBatch(t *testing.T, n int, serializable bool) (*batch.Batch, []batch.Call) {
+	config := &batch.Config{Serializable: serializable}
 	config.Pace.Observe(10 * time.Millisecond)
-	b, calls := batch.New(&config), [3]batch.Call{}
+	b, calls := batch.New(config), make([]batch.Call, n)
 	for i := range calls {
 		calls[i].Init(nil, 0, ms(400))
 		require.True(t, b.Add(&calls[i], 0))
 	}
 	b.Seal()
 	b.Start(0)
-	for i, p := range []program{"pa", "pa", "pb"} {
-		run := &sharedRun{earlier: calls[i].Begin()}
-		calls[i].End([]ports.Instant{ms(1), ms(200), ms(200)}[i], run.summary(p, p.run("A", run)))
+	return b, calls
+}
+
+func endRun(c *batch.Call, p program, at ports.Instant) {
+	run := &sharedRun{earlier: c.Begin()}
+	c.End(at, run.summary(p, p.run("A", run)))
+}
+
+// The first call writes a. The run of the second ends after half of its time.
+func TestOnlyACallThatWouldConflictAloneStaysLonger(t *testing.T) {
+	for _, tt := range []struct {
+		program      program
+		serializable bool
+		endsAt       ports.Instant
+		want         batch.State
+	}{
+		{"pa", false, ms(200), batch.Accepted},
+		{"pa", false, ms(370), batch.Alone},
+		{"pb", false, ms(200), batch.Alone},
+		{"ga pb", false, ms(200), batch.Alone},
+		{"ga pb", true, ms(200), batch.Ready},
+	} {
+		_, calls := startedBatch(t, 2, tt.serializable)
+		endRun(&calls[0], "pa", ms(1))
+		endRun(&calls[1], tt.program, tt.endsAt)
+		require.Equal(t, tt.want, calls[1].State(), "%+v", tt)
 	}
-	require.Equal(t, batch.Alone, calls[2].State())
-	commit := b.Close(ms(200))
-	require.Equal(t, []*batch.Call{&calls[0], &calls[1]}, commit.Calls)
-	require.Equal(t, ms(300), commit.AbortAt, "the first call has stayed too")
+}
+
+func TestFirstCallOfASharedKeyStaysLongerToo(t *testing.T) {
+	b, calls := startedBatch(t, 2, false)
+	endRun(&calls[0], "pa", ms(1))
+	endRun(&calls[1], "pa", ms(2))
+	require.Equal(t, ms(191), b.Close(ms(2)).AbortAt)
+}
+
+// The commit meets a conflict at a, after half of the calls' time.
+func TestConflictKeepsOnlyTheCallsOfHotKeysInBatches(t *testing.T) {
+	b, calls := startedBatch(t, 4, false)
+	for i, p := range []program{"pa", "pb", "pb", "pc"} {
+		endRun(&calls[i], p, ms(1))
+	}
+	require.NotNil(t, b.Close(ms(1)))
+	random := sm.NewRand(1)
+	b.Finish(ms(390), &batch.Result{
+		Outcome: txn.Outcome{Kind: txn.Aborted, Failure: sm.Failure{Code: sm.FailConflict}},
+		Cause:   &serial.Change{Key: []byte("a")},
+	}, &random)
+	for i, want := range []batch.State{batch.Queued, batch.Queued, batch.Queued, batch.Alone} {
+		require.Equal(t, want, calls[i].State(), "call %d", i)
+	}
 }
