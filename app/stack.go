@@ -13,7 +13,7 @@ package app
 //go:noinline
 func growStackForView(use bool) {
 	if use {
-		var room [3328]byte
+		var room [3840]byte
 		keepOnStack(room[:])
 	}
 }
