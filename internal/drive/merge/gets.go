@@ -42,7 +42,7 @@ func (s *store) admitGet(hdr *ports.Header, g *get, m *member) (t Ticket, joined
 	now, c := s.merger.timers.Now(), classOf(hdr, g.cf)
 	s.mu.Lock()
 	key, allowed := s.chooseLane(hdr.Region.ID, g)
-	room := min(maxMembers, maxValueBytes/max(*s.valueSize(key.region), 1))
+	room := min(maxGets, maxValueBytes/max(*s.valueSize(key.region), 1))
 	wait := s.latency.maxReadWait(now, s.lanes[key].unanswered, m.deadline.Sub(now))
 	if !allowed || room < 2 {
 		wait = 0

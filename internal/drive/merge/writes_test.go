@@ -65,6 +65,16 @@ func TestWritesShareTheReplyAndItsExpense(t *testing.T) {
 	require.Equal(t, 1, lease.releases)
 }
 
+func TestFullBatchOfWritesLeavesAtOnce(t *testing.T) {
+	r, _ := newWritingRig(t)
+	r.admitMany(maxWrites-1, put("hot"))
+	require.Empty(t, r.take())
+	r.admitMany(1, put("hot"))
+	sent := r.take()
+	require.Len(t, sent, 1)
+	require.Equal(t, batchPut("hot"), sent[0].req)
+}
+
 func TestReplyOfAnotherCommandLeavesWritesUnknown(t *testing.T) {
 	r, _ := newWritingRig(t)
 	calls, batch := r.merge(put("a"), put("b"))
