@@ -161,6 +161,28 @@ func TestLostLeaderCheckDelaysOtherWritesBriefly(t *testing.T) {
 	c.await(first)
 }
 
+// The client is told of a leader that is busy, and that loses its leadership at once. The rejected check and the
+// rejected write together make the client ask another peer, without the backoff of about a second.
+func TestBusyLeaderCheckCountsAgainstTheLeader(t *testing.T) {
+	t.Parallel()
+	c := newRawCluster(t)
+	put := func(ctx context.Context) error { return c.db.Raw().Put(ctx, b("k"), nil) }
+	c.must(put)
+	c.moveLeaders()
+	busy, rejected := c.leader(0), 0
+	c.w.Intercept(ports.VerbNone, func(x *sim.Exchange) {
+		if x.To.Store != busy {
+			return
+		}
+		if rejected++; rejected == 1 {
+			c.moveLeaders()
+		}
+		x.AnswerRegionError(ports.RegionFault{Kind: ports.FaultServerIsBusy})
+	})
+	require.Less(t, c.must(put), 200*time.Millisecond)
+	require.Equal(t, 2, rejected)
+}
+
 // A follower takes a stale snapshot, or fails to, before it checks its leadership.
 func TestWriteLeavesAFollowerThatDoesNotSayNotLeader(t *testing.T) {
 	t.Parallel()
