@@ -177,8 +177,10 @@ func (b *heartbeat) onCallState(env *sm.Env, now ports.Instant, out *sm.Effects)
 			if b.ttl = b.nextTTL; b.pushesMinCommitTS {
 				b.minCommitTS, b.aliveUntil = b.sentMinCommitTS, b.sentAt.Add(b.ttl)
 			}
-			b.nextTTL, b.slow = max(b.ttl, min(2*b.ttl, env.Knobs.HeartbeatTTL)), false
-			b.schedule(env, max(now, b.sentAt.Add(b.ttl/2)), out)
+			due := max(now, b.sentAt.Add(b.ttl/2))
+			ageLimit := 3 * b.common.age(env, due) // below twice the TTL only after an early heartbeat
+			b.nextTTL, b.slow = max(b.ttl, min(2*b.ttl, ageLimit, env.Knobs.HeartbeatTTL)), false
+			b.schedule(env, due, out)
 		case route.Regroup, route.Failed:
 			if b.call.Slow() {
 				b.slow = true

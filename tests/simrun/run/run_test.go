@@ -104,6 +104,11 @@ func TestSeedOfClockJumpBeforeIdlePD(t *testing.T) {
 	require.Empty(t, run.Seed(20270105350, nil).Wrong)
 }
 
+// In this seed a transaction's first heartbeat is early, so twice its TTL would exceed three times its age.
+func TestSeedOfEarlyHeartbeat(t *testing.T) {
+	require.Empty(t, run.Seed(20270108900450, nil).Wrong)
+}
+
 // TestSeedsOfBulk runs large transactions, which few of the first seeds have. Its seeds cover region changes, all
 // faults, and runs in which no step may fail.
 func TestSeedsOfBulk(t *testing.T) {
