@@ -140,15 +140,15 @@ func (m *Invariants) Locked(q *ports.PrewriteRequest, r *ports.PrewriteReply, at
 	}
 }
 
-// Clock updates the estimate of how far PD's clock is ahead of the simulated clock. The estimate is the largest offset
-// seen so far. An old timestamp underestimates the offset, so call Clock on every request to PD or a store.
-func (m *Invariants) Clock(at ports.Instant) {
-	m.clockOffset = max(m.clockOffset, physical(m.allocated())-time.Duration(at))
+// Clock records that PD's clock had reached ts by the given instant. The largest offset from the simulated clock is
+// kept. Call it when the run begins, since a timestamp that the monitor sees late understates a transaction's age.
+func (m *Invariants) Clock(ts ports.Timestamp, at ports.Instant) {
+	m.clockOffset = max(m.clockOffset, physical(ts)-time.Duration(at))
 }
 
 // age returns the age of a transaction at the given instant, by PD's clock.
 func (m *Invariants) age(start ports.Timestamp, at ports.Instant) time.Duration {
-	m.Clock(at)
+	m.Clock(m.allocated(), at)
 	return time.Duration(at) + m.clockOffset - physical(start)
 }
 

@@ -165,7 +165,7 @@ func TestTxnAgeCountsFromStartTS(t *testing.T) {
 	at := func(ms int) ports.Instant { return ports.Instant(0).Add(time.Duration(ms) * time.Millisecond) }
 	d := newDisk()
 	d.now = ports.ComposeTimestamp(9000, 0)
-	d.Clock(at(0))
+	d.Clock(d.now, at(0))
 	d.Locking(&ports.PrewriteRequest{StartTS: d.now, TTL: 1100}, at(600))
 	d.Renewed(&ports.TxnHeartBeatRequest{StartTS: d.now, AdviseLockTTL: 2100}, at(1100))
 	require.Empty(t, d.Wrong())

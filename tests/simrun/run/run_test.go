@@ -109,6 +109,11 @@ func TestSeedOfEarlyHeartbeat(t *testing.T) {
 	require.Empty(t, run.Seed(20270108900450, nil).Wrong)
 }
 
+// In this seed PD's first responses are slow, so its timestamps alone would understate a transaction's age by a third.
+func TestSeedOfSlowFirstTimestamps(t *testing.T) {
+	require.Empty(t, run.Seed(20270108950070, nil).Wrong)
+}
+
 // TestSeedsOfBulk runs large transactions, which few of the first seeds have. Its seeds cover region changes, all
 // faults, and runs in which no step may fail.
 func TestSeedsOfBulk(t *testing.T) {
