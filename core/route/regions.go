@@ -128,7 +128,7 @@ func (t *RegionTable) Learns(_ *sm.Env, _ ports.Instant, fact *ports.Fact) bool 
 // Answers implements [sm.Table].
 func (t *RegionTable) Answers(ask *ports.Ask) bool {
 	return ask.Kind == ports.AskRegion || ask.Kind == ports.AskRegionByEnd || asks[ForgetRegions](ask) ||
-		asks[BucketLookup](ask) || asks[checkRequest](ask)
+		asks[BucketLookup](ask) || asks[checkRequest](ask) || asks[checkRelease](ask)
 }
 
 // Publish implements [sm.Table].
@@ -158,6 +158,10 @@ func (t *RegionTable) onAsk(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	}
 	if check, ok := ask.Value.(*checkRequest); ok {
 		t.checks.request(ev.Now, check.region, ask, out)
+		return
+	}
+	if check, ok := ask.Value.(*checkRelease); ok {
+		t.checks.release(ev.Now, check.region, ask.Waiter, out)
 		return
 	}
 	if t.canServe(ask, ev.Now) {

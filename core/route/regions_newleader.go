@@ -23,11 +23,15 @@ type (
 	// It fails at once with [ports.CauseNotFound] if none is in flight: the sender then makes the check. After its
 	// deadline it may get no response.
 	checkRequest struct{ region ports.RegionID }
+	// checkRelease withdraws the sender's checkRequest. It is a lookup because a fact does not identify its sender, and it
+	// gets no response.
+	checkRelease struct{ region ports.RegionID }
 )
 
-// pendingCheck is a leader check in flight. It counts as abandoned at expiry.
+// pendingCheck is a leader check that owner makes. It counts as lost at expiry.
 type pendingCheck struct {
 	region  ports.RegionID
+	owner   ports.Waiter
 	expiry  ports.Instant
 	waiters []checkWaiter
 }
@@ -56,11 +60,35 @@ func (l *pendingChecks) request(now ports.Instant, id ports.RegionID, ask *ports
 		c.waiters = append(c.waiters, checkWaiter{ask.Waiter, ask.Deadline})
 		return
 	}
-	c.expiry = ask.Deadline
-	out.Tell(ask.Waiter, ports.Cause{Kind: ports.CauseNotFound})
+	c.assign(ask.Waiter, ask.Deadline, out)
 }
 
-// prune drops the oldest waiters whose deadlines have passed, and the abandoned checks without waiters.
+// assign tells a call to make the check.
+func (c *pendingCheck) assign(to ports.Waiter, expiry ports.Instant, out *sm.Effects) {
+	c.owner, c.expiry = to, expiry
+	out.Tell(to, ports.Cause{Kind: ports.CauseNotFound})
+}
+
+// release removes a call from a region's check. If that call was to make the check, the oldest waiter makes it.
+func (l *pendingChecks) release(now ports.Instant, id ports.RegionID, from ports.Waiter, out *sm.Effects) {
+	i := l.find(id)
+	if i < 0 {
+		return
+	}
+	c := &(*l)[i]
+	isSender := func(w ports.Waiter) bool { return w.Op == from.Op && w.Tok.Addr == from.Tok.Addr }
+	c.waiters = slices.DeleteFunc(c.waiters, func(w checkWaiter) bool { return isSender(w.Waiter) || w.deadline <= now })
+	switch {
+	case !isSender(c.owner):
+	case len(c.waiters) == 0:
+		*l = slices.Delete(*l, i, i+1)
+	default:
+		c.assign(c.waiters[0].Waiter, now.Add(checkWait), out)
+		c.waiters = c.waiters[1:]
+	}
+}
+
+// prune drops the oldest waiters whose deadlines have passed, and the lost checks without waiters.
 func (l *pendingChecks) prune(now ports.Instant) {
 	for i := range *l {
 		for c := &(*l)[i]; len(c.waiters) > 0 && c.waiters[0].deadline <= now; {
@@ -92,6 +120,7 @@ func (l pendingChecks) fingerprint(h *sm.Hash) {
 	h.Int(len(l))
 	for _, c := range l {
 		h.Uint(uint64(c.region))
+		h.Waiter(c.owner)
 		h.Instant(c.expiry)
 		h.Int(len(c.waiters))
 		for _, w := range c.waiters {

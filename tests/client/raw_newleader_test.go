@@ -10,6 +10,7 @@ import (
 
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/embed"
 	"github.com/tikvx/tikvx/adapters/sim/mvcc"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/ports"
@@ -159,6 +160,72 @@ func TestLostLeaderCheckDelaysOtherWritesBriefly(t *testing.T) {
 	c.awaitCondition(time.Second, func() bool { return checks == 1 }, "no leader check")
 	require.Less(t, c.must(put), 200*time.Millisecond)
 	c.await(first)
+}
+
+// The call that was to make the check ends first: its caller leaves, or another part of its batch fails.
+func TestAbandonedLeaderCheckDelaysNoOtherWrite(t *testing.T) {
+	t.Parallel()
+	for name, abandon := range map[string]func(context.Context, *cluster) error{
+		"deadline": func(_ context.Context, c *cluster) error {
+			ctx, cancel := embed.Context(c.w, 5*time.Millisecond)
+			defer cancel()
+			return c.db.Raw().Put(ctx, b("k"), nil)
+		},
+		"failed batch": func(ctx context.Context, c *cluster) error {
+			c.w.Intercept(ports.VerbRawBatchDelete, func(x *sim.Exchange) {
+				if string(x.Request.(*ports.RawBatchDeleteRequest).Keys[0]) == "z" {
+					x.Hold()
+					c.w.After(c.w.Now().Add(5*time.Millisecond), func() {
+						x.Answer(&ports.RawWriteReply{Of: ports.VerbRawBatchDelete, Text: "disk error"})
+					})
+				}
+			})
+			return c.db.Raw().BatchDelete(ctx, keyList("k", "z"))
+		},
+	} {
+		c := newRawCluster(t, "m")
+		put := func(ctx context.Context) error { return c.db.Raw().Put(ctx, b("l"), nil) }
+		c.must(put)
+		c.moveLeaders()
+		checks := 0
+		c.w.Intercept(ports.VerbRawScan, func(x *sim.Exchange) {
+			if string(x.Request.(*ports.RawScanRequest).Range.Start) == "k" {
+				checks++
+				x.AnswerRegionError(ports.RegionFault{Kind: ports.FaultStaleCommand})
+			}
+		})
+		first := c.start(func(ctx context.Context) { require.Error(t, abandon(ctx, c), name) })
+		c.awaitCondition(time.Second, func() bool { return checks > 0 }, "no leader check")
+		require.Less(t, c.must(put), 20*time.Millisecond, name)
+		c.await(first)
+	}
+}
+
+// The first writer checks the region that it knows, and finds that a split has moved its key to another one.
+func TestLeaderCheckThatMovesToAnotherRegionDelaysNoOtherWrite(t *testing.T) {
+	t.Parallel()
+	for _, write := range []func(context.Context, *tikvx.Raw, string) error{
+		func(ctx context.Context, raw *tikvx.Raw, key string) error { return raw.Put(ctx, b(key), nil) },
+		func(ctx context.Context, raw *tikvx.Raw, key string) error { return raw.BatchDelete(ctx, keyList(key)) },
+	} {
+		for _, keys := range [][2]string{{"a", "z"}, {"z", "a"}} {
+			c := newRawCluster(t)
+			raw := c.db.Raw()
+			c.must(func(ctx context.Context) error { return write(ctx, raw, "a") })
+			c.moveLeaders()
+			checks := 0
+			c.w.Intercept(ports.VerbRawScan, func(x *sim.Exchange) {
+				if checks++; checks == 1 {
+					x.Delay(5 * time.Millisecond)
+				}
+			})
+			first := c.start(func(ctx context.Context) { require.NoError(t, write(ctx, raw, keys[0])) })
+			c.awaitCondition(time.Second, func() bool { return checks > 0 }, "no leader check")
+			require.True(t, c.w.Split(b("m")))
+			require.Less(t, c.must(func(ctx context.Context) error { return write(ctx, raw, keys[1]) }), 20*time.Millisecond)
+			c.await(first)
+		}
+	}
 }
 
 // The client is told of a leader that is busy, and that loses its leadership at once. The rejected check and the
