@@ -34,11 +34,14 @@ const (
 	// response. callbackGrace replaces deadlineGrace for a call that may have to wait for the application's function.
 	deadlineGrace, callbackGrace = 10 * time.Millisecond, 100 * time.Millisecond
 	// A call may send baseRequests requests, plus requestsPerKey for each key, plus requestsPerSecond for each second that
-	// it takes.
+	// it takes. The batches of a commit poll the locks that block them independently, so each may use that rate.
 	baseRequests, requestsPerKey, requestsPerSecond = 100, 20, 200
 )
 
-var _ app.CallHook = (*callChecker)(nil)
+var (
+	_ app.CallHook   = (*callChecker)(nil)
+	_ app.CommitHook = (*callChecker)(nil)
+)
 
 // newCallChecker returns a hook for clients with the given default timeout. now returns the simulated time.
 func newCallChecker(now func() ports.Instant, timeout time.Duration) *callChecker {
@@ -53,10 +56,18 @@ func (c *callChecker) report(format string, args ...any) {
 
 // OnCallStart implements [app.CallHook].
 func (*callChecker) OnCallStart(ctx context.Context, call app.CallStart) context.Context {
-	return context.WithValue(ctx, callKeys{}, call.Keys)
+	return context.WithValue(ctx, callKeys{}, &callKeys{passed: call.Keys})
 }
 
-type callKeys struct{}
+// callKeys counts the keys that were passed to a call, and those that it commits.
+type callKeys struct{ passed, written int }
+
+// OnCommitEnd implements [app.CommitHook].
+func (*callChecker) OnCommitEnd(ctx context.Context, commit app.CommitEnd) {
+	if keys, ok := ctx.Value(callKeys{}).(*callKeys); ok {
+		keys.written = commit.Keys
+	}
+}
 
 // OnCallEnd implements [app.CallHook].
 func (c *callChecker) OnCallEnd(ctx context.Context, call app.CallEnd) {
@@ -79,14 +90,15 @@ func (c *callChecker) OnCallEnd(ctx context.Context, call app.CallEnd) {
 	if outer || isRangeOp(call.Op) {
 		return // the nested calls or pages are checked individually
 	}
-	keys, _ := ctx.Value(callKeys{}).(int)
+	keys := ctx.Value(callKeys{}).(*callKeys)
 	charged := took
 	if includesFlushes(call) {
 		charged = max(took, call.Cost.Paused)
 	}
-	most := baseRequests + requestsPerKey*keys + int(requestsPerSecond*charged.Seconds())
+	blocked := max(1, min(keys.written, call.Cost.Locks))
+	most := baseRequests + requestsPerKey*keys.passed + blocked*int(requestsPerSecond*charged.Seconds())
 	if n := call.Cost.Requests; n > most {
-		c.report("%s has sent %d requests in %v for %d keys", call.Op, n, took, keys)
+		c.report("%s has sent %d requests in %v for %d keys", call.Op, n, took, keys.passed+keys.written)
 	}
 }
 

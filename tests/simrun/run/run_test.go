@@ -114,6 +114,11 @@ func TestSeedOfSlowFirstTimestamps(t *testing.T) {
 	require.Empty(t, run.Seed(20270108950070, nil).Wrong)
 }
 
+// In this seed seven batches of one commit wait for locks at the same time.
+func TestSeedOfCommitBehindManyLocks(t *testing.T) {
+	require.Empty(t, run.Seed(20270108170116, nil).Wrong)
+}
+
 // TestSeedsOfBulk runs large transactions, which few of the first seeds have. Its seeds cover region changes, all
 // faults, and runs in which no step may fail.
 func TestSeedsOfBulk(t *testing.T) {
