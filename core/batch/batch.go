@@ -25,6 +25,7 @@ type Config struct {
 	// TxnSize is the client's limit on the size of a transaction's writes, or 0.
 	TxnSize int
 	Pace    Pace
+	blocked blockedRanges
 }
 
 // Batch is one attempt to commit several calls together.
@@ -32,9 +33,14 @@ type Config struct {
 //	gathering ──Seal──▶ sealed ──Start──▶ running ──Close──▶ committing ──Finish──▶ finished
 //	    └─────────────────┴──Dissolve────────┴──Close, if no run is accepted───────────▲
 type Batch struct {
+	// Driver is for the client, which finds the batch's goroutine by it.
+	Driver any
+
 	config *Config
-	phase  phase
-	calls  []*Call
+	// lane is nil unless the batch is for calls that write to blocked ranges.
+	lane  *Lane
+	phase phase
+	calls []*Call
 	// changed lists the calls whose callers must be woken.
 	changed []*Call
 
@@ -54,8 +60,8 @@ type Batch struct {
 	retry     txn.Retry
 	// startBy is the latest start that leaves each call enough time, and leaveAt the earliest [Call].leaveAt.
 	startBy, leaveAt ports.Instant
-	// startedAt is the instant of Start, and progressAt that of the last run's end.
-	startedAt, progressAt ports.Instant
+	// startedAt is the instant of Start, progressAt that of the last run's end, and closedAt that of Close.
+	startedAt, progressAt, closedAt ports.Instant
 	// closeBy is the latest end of the phase running. It is Never while no call waits for the commit. patience is how long
 	// the batch then waits for the next run to end.
 	closeBy  ports.Instant
@@ -93,7 +99,7 @@ func (b *Batch) Add(c *Call, now ports.Instant) bool {
 	if b.phase != gathering || len(b.calls) == maxCalls {
 		return false
 	}
-	c.state, c.batch, c.place, c.lastRun = Queued, b, len(b.calls), lastRun{}
+	c.state, c.batch, c.lane, c.place, c.lastRun = Queued, b, nil, len(b.calls), lastRun{}
 	b.calls = append(b.calls, c)
 	b.startBy, b.leaveAt = min(b.startBy, halfway(now, c.leaveAt)), min(b.leaveAt, c.leaveAt)
 	return true
@@ -123,7 +129,7 @@ func (b *Batch) Dissolve() {
 	if b.phase > sealed {
 		return
 	}
-	b.phase = finished
+	b.end()
 	for _, c := range b.calls {
 		if c.state == Queued {
 			c.failures++
@@ -157,6 +163,13 @@ func (b *Batch) CloseAt() ports.Instant {
 	return min(b.closeBy, b.progressAt.Add(b.patience))
 }
 
+// end marks the batch as finished.
+func (b *Batch) end() {
+	if b.phase = finished; b.lane != nil && b.lane.next == b {
+		b.lane.next = nil
+	}
+}
+
 func (b *Batch) wake(c *Call, s State) {
 	c.state = s
 	b.changed = append(b.changed, c)
@@ -178,11 +191,16 @@ func (b *Batch) offer(c *Call, now ports.Instant) {
 		c.stayLonger(pace)
 		b.contest(c)
 	}
+	if l := b.config.blocked.laneOf(c, now); l != nil && l != b.lane {
+		c.state, c.lane = Postponed, l
+		c.stayLonger(pace)
+		return
+	}
 	switch {
 	case b.phase != running:
 		b.reject(c)
 		return
-	case !c.MayJoin(now, pace):
+	case !c.mayCommit(now, pace):
 		b.contest(c)
 		c.state = Alone
 		return

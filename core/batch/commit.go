@@ -31,7 +31,7 @@ type Commit struct {
 // Close ends the acceptance of runs. It returns the batch's commit, or nil if the batch has finished without one. Calls
 // that are still Running keep reading at the batch's start_ts.
 func (b *Batch) Close(now ports.Instant) *Commit {
-	b.phase, b.rerun = committing, nil
+	b.phase, b.rerun, b.closedAt = committing, nil, now
 	for _, c := range b.calls {
 		if c.batch == b && c.state == Ready {
 			b.wake(c, Postponed)
@@ -41,7 +41,7 @@ func (b *Batch) Close(now ports.Instant) *Commit {
 	b.advance()
 	written := b.view() // late runs use the view, while the commit uses the buffer
 	if len(b.accepted) == 0 {
-		b.phase = finished
+		b.end()
 		return nil
 	}
 	commit := &Commit{Calls: b.accepted, Writes: b.writes, Locks: b.locks.Take(), Within: b.within()}
@@ -129,22 +129,27 @@ type Result struct {
 	// Cause is the key, or else the scanned range, on which the commit was aborted. It is nil if that is not known.
 	Cause *serial.Change
 	// Unanswered is [txn.Commit.Unanswered].
-	Unanswered [][]byte
+	Unanswered []ports.KeyRange
 }
 
-// Finish takes the result of the commit. After an abort it returns the batches in which calls try again. These admit no
-// new calls, which could bring the same trouble.
+// Finish takes the result of the commit. It returns the batches in which calls try again, and the batch that leaves a
+// lane which is no longer blocked. These admit no new calls, which could bring the same trouble, except in a [Lane].
 //
 // The calls that have caused the abort try again together after a backoff, and so do the others, at once. A single such
 // call runs alone, or after a conflict soon does. If the cause is not known, only the calls that follow another
 // stay together.
 func (b *Batch) Finish(now ports.Instant, result *Result, random *sm.Rand) (retries []*Batch) {
 	calls := slices.DeleteFunc(slices.Clone(b.accepted), func(c *Call) bool { return c.state != Accepted })
+	b.noteResult(now, calls, result)
 	if result.Outcome.Kind == txn.Aborted {
 		retries = b.regroup(now, calls, result, random)
 		calls = nil
 	}
-	b.phase, b.accepted = finished, nil
+	if next := b.config.blocked.reopen(b.lane); next != nil && len(next.calls) > 0 {
+		retries = append(retries, next)
+	}
+	b.end()
+	b.accepted = nil
 	for _, c := range calls {
 		switch {
 		case result.Outcome.Kind == txn.Committed:
@@ -191,8 +196,8 @@ func (b *Batch) regroup(now ports.Instant, calls []*Call, result *Result, random
 	if e := failure.KeyError; e != nil && e.ConflictCommitTS != 0 && len(suspects) > 0 {
 		backoff /= time.Duration(len(suspects)) // they try as often as they would alone, or single rivals would starve them
 	}
-	retries := []*Batch{b.repeat(now, others, txn.Retry{}), b.repeat(now.Add(backoff), suspects, b.retry)}
-	return slices.DeleteFunc(retries, func(next *Batch) bool { return len(next.calls) == 0 })
+	retries := b.repeat(nil, now, now, others, txn.Retry{})
+	return b.repeat(retries, now, now.Add(backoff), suspects, b.retry)
 }
 
 // suspects returns a test for the calls that have caused an abort.
@@ -203,22 +208,27 @@ func (b *Batch) suspects(result *Result) func(*Call) bool {
 	if within := b.within(); within > 0 && result.Outcome.Failure.Code == sm.FailTxnTooOld {
 		return func(c *Call) bool { return c.within == within }
 	}
-	var unanswered buffer.Buffer
-	for _, key := range result.Unanswered {
-		unanswered.Delete(key)
-	}
-	return func(c *Call) bool { return c.writesAny(unanswered.Commits) }
+	return func(c *Call) bool { return slices.ContainsFunc(result.Unanswered, c.writesIn) }
 }
 
-// repeat returns a sealed batch of those calls that may try again at the given instant.
-func (b *Batch) repeat(at ports.Instant, calls []*Call, retry txn.Retry) *Batch {
-	next := New(b.config)
-	next.notBefore, next.retry = at, retry
+// repeat lets calls try again at the given instant, as far as they may: in their lanes, or else in a new sealed batch.
+// It appends the batches that they join to retries.
+func (b *Batch) repeat(retries []*Batch, now, at ports.Instant, calls []*Call, retry txn.Retry) []*Batch {
+	rest := New(b.config)
 	for _, c := range calls {
-		if !c.MayJoin(at, &b.config.Pace) || !next.Add(c, at) {
+		next := rest
+		if l := b.config.blocked.laneOf(c, now); l != nil {
+			next = l.gathering(b.config)
+		}
+		start := max(next.notBefore, min(at, next.startBy))
+		if !c.MayJoin(start, &b.config.Pace) || !next.Add(c, start) {
 			b.wake(c, Alone)
+			continue
+		}
+		if next.notBefore, next.retry = start, retry; !slices.Contains(retries, next) {
+			retries = append(retries, next)
 		}
 	}
-	next.phase = sealed
-	return next
+	rest.phase = sealed
+	return retries
 }

@@ -95,11 +95,25 @@ func TestConflictKeepsOnlyTheCallsOfHotKeysInBatches(t *testing.T) {
 	}
 	require.NotNil(t, b.Close(ms(1)))
 	random := sm.NewRand(1)
-	b.Finish(ms(390), &batch.Result{
+	b.Finish(ms(380), &batch.Result{
 		Outcome: txn.Outcome{Kind: txn.Aborted, Failure: sm.Failure{Code: sm.FailConflict}},
 		Cause:   &serial.Change{Key: []byte("a")},
 	}, &random)
 	for i, want := range []batch.State{batch.Queued, batch.Queued, batch.Queued, batch.Alone} {
 		require.Equal(t, want, calls[i].State(), "call %d", i)
+	}
+}
+
+// A function takes 110 ms of the call's 400. A second run would end too late for a shared commit, and a third too late
+// for the deadline.
+func TestCallWithoutTimeForAnotherSharedRunRunsAlone(t *testing.T) {
+	for took, want := range map[ports.Instant]batch.State{ms(50): batch.Queued, ms(110): batch.Alone} {
+		b, calls := startedBatch(t, 2, false)
+		endRun(&calls[0], "pa", took)
+		endRun(&calls[1], "pb", took)
+		require.NotNil(t, b.Close(took))
+		result, random := heldLock([]byte("a"), 0), sm.NewRand(1)
+		b.Finish(took+ms(1), &result, &random)
+		require.Equal(t, want, calls[1].State())
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/core/batch"
+	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/core/serial"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/txn"
@@ -97,6 +98,12 @@ func (m *model) execute() {
 func (m *model) nextBatch() bool {
 	fresh := batch.New(&m.config)
 	for _, c := range m.calls {
+		if c.known == batch.Postponed {
+			if apart := c.JoinLane(&m.config, 0); apart != nil {
+				m.enqueue(apart)
+			}
+			c.known = c.State()
+		}
 		switch {
 		case c.known == batch.Postponed && c.MayJoin(0, &m.config.Pace) && fresh.Add(&c.Call, 0):
 			c.known = batch.Queued
@@ -113,6 +120,14 @@ func (m *model) nextBatch() bool {
 	}
 	m.batch, m.retries, m.isClosed = m.retries[0], m.retries[1:], false
 	return true
+}
+
+func (m *model) enqueue(batches ...*batch.Batch) {
+	for _, b := range batches {
+		if !slices.Contains(m.retries, b) {
+			m.retries = append(m.retries, b)
+		}
+	}
 }
 
 // commitAlone runs a transaction on a snapshot, and commits it unless it conflicts.
@@ -195,12 +210,14 @@ func (m *model) faultySteps() []step {
 	}
 	unknown, overdue := batch.Result{Outcome: txn.Outcome{Kind: txn.Unknown}}, aborted(sm.FailDeadline, nil)
 	silent := overdue
-	silent.Unanswered = [][]byte{m.commit.Primary}
+	silent.Unanswered = []ports.KeyRange{{Start: m.commit.Primary, End: key.Next(m.commit.Primary)}}
+	locked := heldLock(m.commit.Primary, time.Minute)
 	return append(steps,
 		step{name: "lose the response", do: func() { m.apply(); m.finish(unknown) }},
 		step{name: "lose the request", do: func() { m.finish(unknown) }},
 		step{name: "abort", do: func() { m.finish(overdue) }},
-		step{name: "abort beside a silent region", do: func() { m.finish(silent) }})
+		step{name: "abort beside a silent region", do: func() { m.finish(silent) }},
+		step{name: "abort at a held lock", do: func() { m.finish(locked) }})
 }
 
 func (m *model) leaves() (steps []step) {
@@ -241,11 +258,19 @@ func (m *model) close() { m.commit, m.isClosed = m.batch.Close(0), true }
 
 func (m *model) finish(r batch.Result) {
 	random := sm.NewRand(1)
-	m.commit, m.retries = nil, append(m.retries, m.batch.Finish(0, &r, &random)...)
+	m.commit = nil
+	m.enqueue(m.batch.Finish(0, &r, &random)...)
 }
 
 func aborted(code sm.FailureCode, cause *serial.Change) batch.Result {
 	return batch.Result{Outcome: txn.Outcome{Kind: txn.Aborted, Failure: sm.Failure{Code: code}}, Cause: cause}
+}
+
+// heldLock is the result of a commit that has met the lock of a transaction of the given age.
+func heldLock(key []byte, age time.Duration) batch.Result {
+	r := aborted(sm.FailConflict, &serial.Change{Key: key})
+	r.Outcome.Failure.Wait = sm.Wait{Holder: 1, Seen: ports.ComposeTimestamp(age.Milliseconds(), 1)}
+	return r
 }
 
 // apply commits the batch as the stores would.

@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -41,24 +42,29 @@ func (c *Commit) stepUntilOverdue(env *sm.Env, ev *ports.Event, out *sm.Effects)
 		c.abortTimer = tok.Gen
 		out.Arm(tok, c.abortAt, "")
 	case c.overdue && !c.Committing():
-		c.noteUnanswered()
+		c.noteUnanswered(env)
 		c.onCancel(env, &ports.Event{Kind: ports.EventCancel, Now: ev.Now}, out)
 		c.overdue = false
 		c.outcome.Failure.Code, c.outcome.Failure.Text = sm.FailDeadline, "aborted so that its calls can commit separately"
 	}
 }
 
-// noteUnanswered records the keys of the prewrites that are in progress.
-func (c *Commit) noteUnanswered() {
+// noteUnanswered records the regions of the prewrites that are in progress, or their keys if the region is not known.
+func (c *Commit) noteUnanswered(env *sm.Env) {
 	if c.state != commitPrewriting {
 		return
 	}
 	busy := c.prewrite.fan.Busy()
 	for i := busy.Next(0); i >= 0; i = busy.Next(i + 1) {
-		c.unanswered = append(c.unanswered, c.prewrite.fan.Worker(i).Batch.Keys...)
+		w := c.prewrite.fan.Worker(i)
+		r := ports.KeyRange{Start: w.Batch.Keys[0], End: key.Next(w.Batch.Keys[len(w.Batch.Keys)-1])}
+		if region := w.Call.Region(); region != nil {
+			r.Start, r.End = env.Codec.UserBound(nil, region.Range.Start), env.Codec.UserBound(nil, region.Range.End)
+		}
+		c.unanswered = append(c.unanswered, r)
 	}
 }
 
-// Unanswered returns the keys whose prewrites were still in progress when the commit was aborted for [Params].AbortAt.
-// They are borrowed from the write buffer.
-func (c *Commit) Unanswered() [][]byte { return c.unanswered }
+// Unanswered returns the key ranges whose prewrites were still in progress when the commit was aborted for
+// [Params].AbortAt. Their bounds may be borrowed from the write buffer.
+func (c *Commit) Unanswered() []ports.KeyRange { return c.unanswered }

@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/ports"
 	"github.com/tikvx/tikvx/tests/smtest"
 )
 
@@ -23,7 +24,7 @@ func TestSharedCommitReportsATrueOutcome(t *testing.T) {
 	})
 }
 
-func TestOverdueCommitNamesItsUnansweredKeys(t *testing.T) {
+func TestOverdueCommitNamesItsUnansweredRegions(t *testing.T) {
 	p := params(view(t, "put a 1"))
 	p.Shared, p.AbortAt = true, began.Add(time.Millisecond)
 	r := newCommitRunner(p)
@@ -31,6 +32,6 @@ func TestOverdueCommitNamesItsUnansweredKeys(t *testing.T) {
 	smtest.Contract(t, r.c)
 	r.Play(fmt.Sprint("timer #", r.c.abortTimer))
 	require.Equal(t, []any{Aborted, sm.FailDeadline}, []any{r.c.Outcome().Kind, r.c.Outcome().Failure.Code})
-	require.Equal(t, [][]byte{[]byte("a")}, r.c.Unanswered())
+	require.Equal(t, []ports.KeyRange{{End: []byte("m")}}, r.c.Unanswered())
 	smtest.Contract(t, r.c)
 }

@@ -133,8 +133,8 @@ func (l *lockFanout[D]) String() string {
 // youngLockBackoff is a writer's maximum backoff for the lock of a transaction that has just started.
 const youngLockBackoff = 20 * time.Millisecond
 
-// holderAge returns the age that the lock's owner had when its status was checked.
-func holderAge(by *sm.Wait) time.Duration {
+// HolderAge returns the age that the lock's owner had when its status was checked.
+func HolderAge(by *sm.Wait) time.Duration {
 	if by.Holder == 0 || by.Seen <= by.Holder {
 		return 0
 	}
@@ -144,5 +144,5 @@ func holderAge(by *sm.Wait) time.Duration {
 // maxLockBackoff returns a writer's maximum backoff for a lock: a tenth of the age of the lock's owner. Most
 // transactions finish soon, and the longer a writer backs off, the longer others wait for the writer's locks.
 func maxLockBackoff(r *lock.Result) time.Duration {
-	return min(r.Wait, max(holderAge(&r.By)/10, youngLockBackoff))
+	return min(r.Wait, max(HolderAge(&r.By)/10, youngLockBackoff))
 }

@@ -120,7 +120,7 @@ func (r *Retry) Next(o *Outcome, now, deadline ports.Instant, rnd *sm.Rand) (pau
 	limit = max(limit, min(byCommit, maxCrowdBackoff, deadline.Sub(now)/4))
 	r.runs++
 	pause = time.Duration(rnd.Below(uint64(limit)))
-	if byAge := min(holderAge(&o.Failure.Wait)/10, maxRetryBackoff); byAge > limit {
+	if byAge := min(HolderAge(&o.Failure.Wait)/10, maxRetryBackoff); byAge > limit {
 		pause = byAge/2 + time.Duration(rnd.Below(uint64(byAge/2)))
 	}
 	pause = max(pause, r.loadBackoff)

@@ -1,0 +1,129 @@
+package batch_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/core/batch"
+	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/core/txn"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// client runs batches of calls with a minute each. Its commits take 10 ms.
+type client struct {
+	t      *testing.T
+	config batch.Config
+	now    ports.Instant
+}
+
+func newClient(t *testing.T) *client {
+	c := &client{t: t}
+	c.config.Pace.Observe(10 * time.Millisecond)
+	return c
+}
+
+// run runs the programs in a new batch.
+func (c *client) run(programs ...program) (*batch.Batch, []*batch.Call) {
+	b := batch.New(&c.config)
+	for _, p := range programs {
+		call := new(batch.Call)
+		call.Init(p, c.now, c.now.Add(time.Minute))
+		require.True(c.t, b.Add(call, c.now))
+	}
+	c.start(b)
+	return b, b.Calls()
+}
+
+func (c *client) start(b *batch.Batch) {
+	b.Seal()
+	b.Start(c.now)
+	for _, call := range b.Calls() {
+		endRun(call, call.Caller.(program), c.now)
+	}
+}
+
+// finish lets the commit of a batch end after the given time.
+func (c *client) finish(b *batch.Batch, took time.Duration, result batch.Result) []*batch.Batch {
+	require.NotNil(c.t, b.Close(c.now))
+	c.now = c.now.Add(took)
+	random := sm.NewRand(1)
+	return b.Finish(c.now, &result, &random)
+}
+
+// laneOf returns the batch that a new call joins after its first run, or nil if that run is accepted.
+func (c *client) laneOf(p program) *batch.Batch {
+	_, calls := c.run(p)
+	if calls[0].State() == batch.Accepted {
+		return nil
+	}
+	require.Equal(c.t, batch.Postponed, calls[0].State())
+	return calls[0].JoinLane(&c.config, c.now)
+}
+
+// unanswered is the result of a commit that has given up on the regions of some keys. Each key has its own region.
+func unanswered(keys ...byte) batch.Result {
+	r := aborted(sm.FailDeadline, nil)
+	for _, k := range keys {
+		r.Unanswered = append(r.Unanswered, ports.KeyRange{Start: []byte{k}, End: []byte{k + 1}})
+	}
+	return r
+}
+
+var committed = batch.Result{Outcome: txn.Outcome{Kind: txn.Committed}}
+
+func TestOnlyLastingTroubleBlocksARange(t *testing.T) {
+	for name, tt := range map[string]struct {
+		took    time.Duration
+		result  batch.Result
+		blocked bool
+	}{
+		"held lock":           {time.Millisecond, heldLock([]byte("a"), 40*time.Millisecond), true},
+		"lock of a commit":    {time.Millisecond, heldLock([]byte("a"), 39*time.Millisecond), false},
+		"unresponsive region": {20 * time.Millisecond, unanswered('a'), true},
+		"too little time":     {19 * time.Millisecond, unanswered('a'), false},
+	} {
+		c := newClient(t)
+		b, _ := c.run("pa", "pb")
+		c.finish(b, tt.took, tt.result)
+		require.Equal(t, tt.blocked, c.laneOf("pa") != nil, name)
+		require.Nil(t, c.laneOf("ga pb"), name)
+		c.now = c.now.Add(10 * time.Second)
+		require.Nil(t, c.laneOf("pa"), name)
+	}
+}
+
+func TestCallsOfALockedKeyShareItsLaneUntilACommitGetsPast(t *testing.T) {
+	c := newClient(t)
+	b, _ := c.run("pa", "pa", "pb")
+	retries := c.finish(b, time.Millisecond, heldLock([]byte("a"), time.Second))
+	require.Len(t, retries, 2)
+	require.Nil(t, retries[0].Lane())
+	first := retries[1]
+	require.Same(t, first, c.laneOf("pa"))
+
+	c.start(first)
+	second := c.laneOf("pa")
+	require.Equal(t, []*batch.Batch{second}, c.finish(first, time.Millisecond, heldLock([]byte("a"), time.Second)))
+	require.Len(t, second.Calls(), 4)
+
+	c.start(second)
+	third := c.laneOf("pa")
+	require.Same(t, first.Lane(), third.Lane())
+	require.Equal(t, []*batch.Batch{third}, c.finish(second, time.Millisecond, committed))
+	require.Nil(t, third.Lane())
+	require.Nil(t, c.laneOf("pa"))
+}
+
+func TestRegionThatRespondsLeavesTheLaneOfTheOthers(t *testing.T) {
+	c := newClient(t)
+	b, _ := c.run("pa", "pb")
+	retries := c.finish(b, 20*time.Millisecond, unanswered('a', 'b'))
+	require.Len(t, retries, 1)
+	c.start(retries[0])
+	c.finish(retries[0], time.Millisecond, unanswered('b'))
+	require.Nil(t, c.laneOf("pa"))
+	require.NotNil(t, c.laneOf("pb"))
+}
