@@ -9,6 +9,8 @@ import (
 // member is a request that may share a batch: a Get, a RawGet, a RawPut or a RawDelete. Its sink is nil once it has
 // ended before its batch.
 type member struct {
+	// written is the key of a write.
+	written keyHash
 	// key and ts belong to a get. A batch keeps its writes in a [raw.Merged].
 	key []byte
 	ts  ports.Timestamp

@@ -19,9 +19,14 @@ type notice struct {
 func (s *store) admitWrite(hdr *ports.Header, w *raw.Write, m *member) (t Ticket, joined bool) {
 	now, c := s.merger.timers.Now(), classOf(hdr, "")
 	key := laneKey{region: hdr.Region.ID, verb: w.Verb, forCAS: w.ForCAS, expires: w.Expires}
+	m.written = hashKey(w.Key)
 	s.mu.Lock()
+	key.contended = s.latency.isOverdue(s.pending.add(m.written, now))
+	if len(s.lanes) == 0 {
+		s.latency.busyAt = now
+	}
 	wait := s.latency.maxWriteWait(now, s.lanes[key].unanswered)
-	if open := s.lanes[key].open; pay(&s.debt) || open != nil && !open.writes.Admits(w, hdr.API) {
+	if open := s.lanes[key].open; pay(s.debtOf(key)) || open != nil && !open.writes.Admits(w, hdr.API) {
 		wait = 0
 	}
 	t, b := s.enter(key, &c, m, now, wait)
@@ -32,6 +37,14 @@ func (s *store) admitWrite(hdr *ports.Header, w *raw.Write, m *member) (t Ticket
 	b.writes.Add(w, m.deadline)
 	s.unlockAndSendIf(len(b.members) == maxWrites || b.writes.Full(), b, now)
 	return t, true
+}
+
+// debtOf returns the debt that the writes of a lane pay off.
+func (s *store) debtOf(key laneKey) *int {
+	if key.expires {
+		return &s.ttlDebt
+	}
+	return &s.debt
 }
 
 // Cancel reports what the call of a write that has joined a batch must do now that it is cancelled. After
@@ -110,14 +123,18 @@ func (b *batch) notify() {
 	}
 }
 
-// separate moves each write that must be resent after ev to a sealed batch of its own. s.mu must be held.
-func (s *store) separate(b *batch, ev *ports.Event) (singles []*batch) {
-	if isServed(ev) {
-		return nil
-	}
+// finishWrites records the end of a batch's writes, except those that must be resent after ev. It moves each of these
+// to a sealed batch of its own. s.mu must be held.
+func (s *store) finishWrites(b *batch, ev *ports.Event) (singles []*batch) {
+	served := isServed(ev)
 	for i := range b.members {
-		m, alone := &b.members[i], b.writes.Resend(i, ev.Reply)
-		if m.sink == nil || alone == nil {
+		var alone *raw.Merged
+		m := &b.members[i]
+		if !served && m.sink != nil {
+			alone = b.writes.Resend(i, ev.Reply)
+		}
+		if alone == nil {
+			s.pending.remove(m.written)
 			continue
 		}
 		single := s.newBatch(b.ticket.key, &b.class)
@@ -126,7 +143,7 @@ func (s *store) separate(b *batch, ev *ports.Event) (singles []*batch) {
 		s.seal(single, cmp.Or(ev.Now, b.ticket.sentAt))
 		singles = append(singles, single)
 		m.sink = nil
-		s.debt += penalty
+		*s.debtOf(b.ticket.key) += penalty
 	}
 	return singles
 }

@@ -125,6 +125,44 @@ func TestWritesWaitOnlyAtAStoreThatHasHadAQueue(t *testing.T) {
 	require.False(t, joins())
 }
 
+// The store has never had a queue, and has had no time to answer the burst.
+func TestBurstAtAnIdleDistantStoreWaitsLessThanATenth(t *testing.T) {
+	r := newRig(t)
+	r.background = put("other")
+	r.serve(40, 24*ms)
+	r.advance(time.Second)
+	r.admitMany(longLane+8, put("k"))
+	r.advance(2*ms + 400*time.Microsecond)
+	require.Len(t, r.take(), 1)
+}
+
+// A write of k stays unanswered, while those of another key take 40 ms.
+func TestContendedKeyStaysOutOfTheBatchesOfOthers(t *testing.T) {
+	r, unanswered := newWritingRig(t)
+	r.finish(unanswered[1:]...)
+	r.serve(40, 40*ms)
+	others := r.admitMany(7, put("other"))
+	contended := r.admit(put("k"), time.Minute)
+	require.False(t, contended.joined())
+	_, batch := r.merge(put("a"), put("b"))
+	require.Equal(t, batchPut("a", "b"), batch.req)
+
+	r.reply(batch, &ports.RawWriteReply{Of: ports.VerbRawBatchPut}, nil)
+	r.finish(append(others, unanswered[0], contended)...)
+	require.Empty(t, contended.ticket.store.pending)
+}
+
+func TestRejectedTTLsLeaveOtherWritesMerged(t *testing.T) {
+	r, _ := newWritingRig(t)
+	expiring := func(key string) ports.Request { return &ports.RawPutRequest{Key: []byte(key), TTL: 1, ForCAS: true} }
+	r.admitMany(8, expiring("t"))
+	_, batch := r.merge(expiring("a"), expiring("b"))
+	r.reply(batch, &ports.RawWriteReply{Of: ports.VerbRawBatchPut, Text: "ttl is not enabled"}, nil)
+	require.Len(t, r.take(), 2)
+	require.True(t, r.admit(put("c"), time.Minute).joined())
+	require.False(t, r.admit(expiring("c"), time.Minute).joined())
+}
+
 func TestQuickRejectionIsNoSignOfAQueue(t *testing.T) {
 	r := newRig(t)
 	r.background = put("other")
