@@ -196,8 +196,10 @@ func (b *Batch) regroup(now ports.Instant, calls []*Call, result *Result, random
 	if e := failure.KeyError; e != nil && e.ConflictCommitTS != 0 && len(suspects) > 0 {
 		backoff /= time.Duration(len(suspects)) // they try as often as they would alone, or single rivals would starve them
 	}
-	retries := b.repeat(nil, now, now, others, txn.Retry{})
-	return b.repeat(retries, now, now.Add(backoff), suspects, b.retry)
+	apart, together := New(b.config), New(b.config)
+	apart.lane = b.lane // the commit may not have tried their ranges, which therefore stay blocked
+	together.notBefore, together.retry = now.Add(backoff), b.retry
+	return b.repeat(b.repeat(nil, now, others, apart), now, suspects, together)
 }
 
 // suspects returns a test for the calls that have caused an abort.
@@ -211,21 +213,20 @@ func (b *Batch) suspects(result *Result) func(*Call) bool {
 	return func(c *Call) bool { return slices.ContainsFunc(result.Unanswered, c.writesIn) }
 }
 
-// repeat lets calls try again at the given instant, as far as they may: in their lanes, or else in a new sealed batch.
-// It appends the batches that they join to retries.
-func (b *Batch) repeat(retries []*Batch, now, at ports.Instant, calls []*Call, retry txn.Retry) []*Batch {
-	rest := New(b.config)
+// repeat lets calls try again, as far as they may, in the empty batch rest, which it seals. A call of another lane joins
+// that lane instead, with the same backoff. repeat appends the batches that calls have joined to retries.
+func (b *Batch) repeat(retries []*Batch, now ports.Instant, calls []*Call, rest *Batch) []*Batch {
 	for _, c := range calls {
 		next := rest
-		if l := b.config.blocked.laneOf(c, now); l != nil {
+		if l := b.config.blocked.laneOf(c, now); l != nil && l != rest.lane {
 			next = l.gathering(b.config)
 		}
-		start := max(next.notBefore, min(at, next.startBy))
+		start := max(now, next.notBefore, min(rest.notBefore, next.startBy))
 		if !c.MayJoin(start, &b.config.Pace) || !next.Add(c, start) {
 			b.wake(c, Alone)
 			continue
 		}
-		if next.notBefore, next.retry = start, retry; !slices.Contains(retries, next) {
+		if next.notBefore, next.retry = start, rest.retry; !slices.Contains(retries, next) {
 			retries = append(retries, next)
 		}
 	}

@@ -47,11 +47,8 @@ func (b *Batch) noteResult(now ports.Instant, calls []*Call, result *Result) {
 	s := &b.config.blocked
 	switch cause := result.Cause; {
 	case result.Outcome.Kind == txn.Committed:
-		s.unblock(b.lane, calls, nil)
+		s.unblock(b.lane, calls)
 	case len(result.Unanswered) > 0:
-		if b.lane == &s.unresponsive {
-			s.unblock(b.lane, calls, result.Unanswered)
-		}
 		for _, region := range result.Unanswered {
 			if now.Sub(b.closedAt) >= b.config.Pace.times(shortestWait) || s.index(region) >= 0 {
 				s.block(region, &s.unresponsive, now)
@@ -65,11 +62,9 @@ func (b *Batch) noteResult(now ports.Instant, calls []*Call, result *Result) {
 
 // index returns the position of a range in the list, or -1.
 func (s *blockedRanges) index(r ports.KeyRange) int {
-	return slices.IndexFunc(s.list, func(blocked blockedRange) bool { return blocked.is(r) })
-}
-
-func (r *blockedRange) is(other ports.KeyRange) bool {
-	return bytes.Equal(r.Start, other.Start) && bytes.Equal(r.End, other.End)
+	return slices.IndexFunc(s.list, func(blocked blockedRange) bool {
+		return bytes.Equal(blocked.Start, r.Start) && bytes.Equal(blocked.End, r.End)
+	})
 }
 
 // block adds a range, whose calls go to the given lane. A range that is blocked already keeps its lane.
@@ -84,11 +79,10 @@ func (s *blockedRanges) block(r ports.KeyRange, l *Lane, now ports.Instant) {
 	s.list = append(s.list, blockedRange{r, l, now.Add(blockedTime)})
 }
 
-// unblock removes the ranges of a lane to which one of the calls has written, with the given exceptions.
-func (s *blockedRanges) unblock(l *Lane, calls []*Call, except []ports.KeyRange) {
+// unblock removes the ranges of a lane to which one of the calls has written.
+func (s *blockedRanges) unblock(l *Lane, calls []*Call) {
 	s.list = slices.DeleteFunc(s.list, func(r blockedRange) bool {
-		return r.lane == l && !slices.ContainsFunc(except, r.is) &&
-			slices.ContainsFunc(calls, func(c *Call) bool { return c.writesIn(r.KeyRange) })
+		return r.lane == l && slices.ContainsFunc(calls, func(c *Call) bool { return c.writesIn(r.KeyRange) })
 	})
 }
 
@@ -145,6 +139,7 @@ func (c *Call) JoinLane(config *Config, now ports.Instant) *Batch {
 		return nil
 	}
 	b := c.lane.gathering(config)
+	b.notBefore = min(b.notBefore, now.Add(config.Pace.times(1))) // alone, a new call would not back off either
 	if !c.MayJoin(max(now, b.notBefore), &config.Pace) {
 		c.state = Alone
 		return nil

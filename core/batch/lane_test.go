@@ -119,11 +119,29 @@ func TestCallsOfALockedKeyShareItsLaneUntilACommitGetsPast(t *testing.T) {
 
 func TestRegionThatRespondsLeavesTheLaneOfTheOthers(t *testing.T) {
 	c := newClient(t)
-	b, _ := c.run("pa", "pb")
+	b, _ := c.run("pa", "pb", "pb")
 	retries := c.finish(b, 20*time.Millisecond, unanswered('a', 'b'))
 	require.Len(t, retries, 1)
 	c.start(retries[0])
-	c.finish(retries[0], time.Millisecond, unanswered('b'))
+	lane := retries[0].Lane()
+	retries = c.finish(retries[0], time.Millisecond, unanswered('b'))
+	require.Len(t, retries, 2)
+	require.Same(t, lane, retries[0].Lane())
+	require.Same(t, retries[1], c.laneOf("pa"), "the commit may not have tried that region")
+
+	c.start(retries[0])
+	c.finish(retries[0], time.Millisecond, committed)
 	require.Nil(t, c.laneOf("pa"))
 	require.NotNil(t, c.laneOf("pb"))
+}
+
+func TestNewCallShortensTheBackoffOfALane(t *testing.T) {
+	c := newClient(t)
+	b, _ := c.run("pa", "pa")
+	waiting := c.finish(b, time.Millisecond, heldLock([]byte("a"), time.Minute))[0]
+	earliest, _ := waiting.StartBetween()
+	require.Greater(t, earliest, c.now.Add(100*time.Millisecond))
+	require.Same(t, waiting, c.laneOf("pa"))
+	earliest, _ = waiting.StartBetween()
+	require.Equal(t, c.now.Add(10*time.Millisecond), earliest)
 }
