@@ -25,7 +25,7 @@ func (s *store) admitWrite(hdr *ports.Header, w *raw.Write, m *member) (t Ticket
 	if len(s.lanes) == 0 {
 		s.latency.busyAt = now
 	}
-	wait := s.latency.maxWriteWait(now, s.lanes[key].unanswered)
+	wait := s.latency.maxWriteWait(now, s.lanes[key].unanswered, key.contended)
 	if open := s.lanes[key].open; pay(s.debtOf(key)) || open != nil && !open.writes.Admits(w, hdr.API) {
 		wait = 0
 	}
@@ -134,7 +134,7 @@ func (s *store) finishWrites(b *batch, ev *ports.Event) (singles []*batch) {
 			alone = b.writes.Resend(i, ev.Reply)
 		}
 		if alone == nil {
-			s.pending.remove(m.written)
+			s.pending.remove(m.written, b.ticket.sentAt)
 			continue
 		}
 		single := s.newBatch(b.ticket.key, &b.class)

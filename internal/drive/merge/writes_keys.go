@@ -16,13 +16,13 @@ func hashKey(key []byte) keyHash { return keyHash(crc32.ChecksumIEEE(key)) }
 // src/storage/txn/latch.rs), so a key with a long queue must stay out of the batches of ordinary keys.
 type pendingKeys map[keyHash]pendingKey
 
-// pendingKey counts the unanswered writes of a key, which has had some without a break since an instant.
+// pendingKey counts the unanswered writes of a key. They end roughly in order, so none is older than since.
 type pendingKey struct {
 	writes int
 	since  ports.Instant
 }
 
-// add records a write, and returns for how long its key has had unanswered ones.
+// add records a write, and returns for how long the oldest write of its key may have been unanswered.
 func (p pendingKeys) add(key keyHash, now ports.Instant) time.Duration {
 	k, ok := p[key]
 	if !ok {
@@ -33,8 +33,10 @@ func (p pendingKeys) add(key keyHash, now ports.Instant) time.Duration {
 	return now.Sub(k.since)
 }
 
-func (p pendingKeys) remove(key keyHash) {
+// remove records the end of a write that was sent at the given instant.
+func (p pendingKeys) remove(key keyHash, sentAt ports.Instant) {
 	k := p[key]
+	k.since = max(k.since, sentAt)
 	if k.writes--; k.writes > 0 {
 		p[key] = k
 	} else {
