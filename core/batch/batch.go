@@ -60,8 +60,8 @@ type Batch struct {
 	retry     txn.Retry
 	// startBy is the latest start that leaves each call enough time, and leaveAt the earliest [Call].leaveAt.
 	startBy, leaveAt ports.Instant
-	// startedAt is the instant of Start, progressAt that of the last run's end, and closedAt that of Close.
-	startedAt, progressAt, closedAt ports.Instant
+	// startedAt is the instant of Start, and progressAt that of the last run's end.
+	startedAt, progressAt ports.Instant
 	// closeBy is the latest end of the phase running. It is Never while no call waits for the commit. patience is how long
 	// the batch then waits for the next run to end.
 	closeBy  ports.Instant

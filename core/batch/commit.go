@@ -31,7 +31,7 @@ type Commit struct {
 // Close ends the acceptance of runs. It returns the batch's commit, or nil if the batch has finished without one. Calls
 // that are still Running keep reading at the batch's start_ts.
 func (b *Batch) Close(now ports.Instant) *Commit {
-	b.phase, b.rerun, b.closedAt = committing, nil, now
+	b.phase, b.rerun = committing, nil
 	for _, c := range b.calls {
 		if c.batch == b && c.state == Ready {
 			b.wake(c, Postponed)
@@ -128,8 +128,9 @@ type Result struct {
 	Outcome txn.Outcome
 	// Cause is the key, or else the scanned range, on which the commit was aborted. It is nil if that is not known.
 	Cause *serial.Change
-	// Unanswered is [txn.Commit.Unanswered].
+	// Unanswered and Since are the results of [txn.Commit.Unanswered].
 	Unanswered []ports.KeyRange
+	Since      ports.Instant
 }
 
 // Finish takes the result of the commit. It returns the batches in which calls try again, and the batch that leaves a
@@ -213,8 +214,8 @@ func (b *Batch) suspects(result *Result) func(*Call) bool {
 	return func(c *Call) bool { return slices.ContainsFunc(result.Unanswered, c.writesIn) }
 }
 
-// repeat lets calls try again, as far as they may, in the empty batch rest, which it seals. A call of another lane joins
-// that lane instead, with the same backoff. repeat appends the batches that calls have joined to retries.
+// repeat lets calls try again, as far as they may, in the empty batch rest, which it seals. A call of another lane
+// joins that lane instead, with the same backoff. repeat appends the batches that calls have joined to retries.
 func (b *Batch) repeat(retries []*Batch, now ports.Instant, calls []*Call, rest *Batch) []*Batch {
 	for _, c := range calls {
 		next := rest

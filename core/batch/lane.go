@@ -41,8 +41,8 @@ type blockedRanges struct {
 }
 
 // noteResult updates the client's blocked ranges with the result of the batch's commit. A region is unresponsive only
-// if its prewrite has had two commit times. A key is blocked only by the lock of a transaction that is four commit
-// times old, since the commits of other clients lock a hot key all the time.
+// if the commit has made no progress for a commit time. A key is blocked only by the lock of a transaction that is
+// four commit times old, since the commits of other clients lock a hot key all the time.
 func (b *Batch) noteResult(now ports.Instant, calls []*Call, result *Result) {
 	s := &b.config.blocked
 	switch cause := result.Cause; {
@@ -50,7 +50,7 @@ func (b *Batch) noteResult(now ports.Instant, calls []*Call, result *Result) {
 		s.unblock(b.lane, calls)
 	case len(result.Unanswered) > 0:
 		for _, region := range result.Unanswered {
-			if now.Sub(b.closedAt) >= b.config.Pace.times(shortestWait) || s.index(region) >= 0 {
+			if now.Sub(result.Since) >= b.config.Pace.times(1) || s.index(region) >= 0 {
 				s.block(region, &s.unresponsive, now)
 			}
 		}

@@ -48,7 +48,7 @@ func (c *client) start(b *batch.Batch) {
 // finish lets the commit of a batch end after the given time.
 func (c *client) finish(b *batch.Batch, took time.Duration, result batch.Result) []*batch.Batch {
 	require.NotNil(c.t, b.Close(c.now))
-	c.now = c.now.Add(took)
+	result.Since, c.now = c.now, c.now.Add(took)
 	random := sm.NewRand(1)
 	return b.Finish(c.now, &result, &random)
 }
@@ -82,8 +82,8 @@ func TestOnlyLastingTroubleBlocksARange(t *testing.T) {
 	}{
 		"held lock":           {time.Millisecond, heldLock([]byte("a"), 40*time.Millisecond), true},
 		"lock of a commit":    {time.Millisecond, heldLock([]byte("a"), 39*time.Millisecond), false},
-		"unresponsive region": {20 * time.Millisecond, unanswered('a'), true},
-		"too little time":     {19 * time.Millisecond, unanswered('a'), false},
+		"unresponsive region": {10 * time.Millisecond, unanswered('a'), true},
+		"too little time":     {9 * time.Millisecond, unanswered('a'), false},
 	} {
 		c := newClient(t)
 		b, _ := c.run("pa", "pb")

@@ -32,6 +32,7 @@ func TestOverdueCommitNamesItsUnansweredRegions(t *testing.T) {
 	smtest.Contract(t, r.c)
 	r.Play(fmt.Sprint("timer #", r.c.abortTimer))
 	require.Equal(t, []any{Aborted, sm.FailDeadline}, []any{r.c.Outcome().Kind, r.c.Outcome().Failure.Code})
-	require.Equal(t, []ports.KeyRange{{End: []byte("m")}}, r.c.Unanswered())
+	regions, since := r.c.Unanswered()
+	require.Equal(t, []any{[]ports.KeyRange{{End: []byte("m")}}, began}, []any{regions, since})
 	smtest.Contract(t, r.c)
 }
