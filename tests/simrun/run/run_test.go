@@ -119,6 +119,11 @@ func TestSeedOfCommitBehindManyLocks(t *testing.T) {
 	require.Empty(t, run.Seed(20270108170116, nil).Wrong)
 }
 
+// In this seed PD reports an older version of a region while prewrites are retried. They must not wait for a newer one.
+func TestSeedOfOlderRegionFromPD(t *testing.T) {
+	require.Empty(t, run.Seed(20270108176248, nil).Wrong)
+}
+
 // TestSeedsOfBulk runs large transactions, which few of the first seeds have. Its seeds cover region changes, all
 // faults, and runs in which no step may fail.
 func TestSeedsOfBulk(t *testing.T) {
