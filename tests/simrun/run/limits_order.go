@@ -93,7 +93,7 @@ func (c *slotChecker) hasRoomFor(w *slotWait, now ports.Instant) bool {
 }
 
 // noteOverload marks the claims that have a window, and those that may yield. After a claim has run out of time, the
-// others of its lane may yield for the length of its timeout, once they have waited for an eighth of their own.
+// others of its lane may yield for the length of its timeout, once they have waited for a 32nd of their own.
 func (c *slotChecker) noteOverload(env *sm.Env, now ports.Instant) {
 	for i := range c.waits {
 		if w := &c.waits[i]; c.isLate(w, now) {
@@ -104,7 +104,7 @@ func (c *slotChecker) noteOverload(env *sm.Env, now ports.Instant) {
 	for i := range c.waits {
 		w := &c.waits[i]
 		w.windowed = env.Windows[w.store][w.Lane].Active
-		w.yields = w.yields || now < c.lane(w.store, w.Lane).behindUntil && now.Sub(w.Since) > w.Until.Sub(w.Since)/8
+		w.yields = w.yields || now < c.lane(w.store, w.Lane).behindUntil && now.Sub(w.Since) > w.Until.Sub(w.Since)/32
 	}
 }
 
