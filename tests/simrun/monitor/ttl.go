@@ -116,8 +116,7 @@ func (m *Invariants) Locking(q *ports.PrewriteRequest, at ports.Instant) {
 	if t.began == 0 {
 		t.began = at
 	}
-	m.Clock(m.allocated(), at)
-	t.newLockTTL = max(t.newLockTTL, time.Duration(q.TTL)*time.Millisecond-at.Sub(t.began))
+	t.newLockTTL = max(t.newLockTTL, time.Duration(q.TTL)*time.Millisecond-m.age(q.StartTS, at))
 	if age := at.Sub(t.began).Milliseconds(); int64(q.TTL) < age {
 		m.report("%d locks keys for %d ms after its start, which is %d ms ago", q.StartTS, q.TTL, age)
 	}
@@ -164,8 +163,8 @@ const ttlTolerance = 20 * time.Millisecond
 // Renewed records a heartbeat and checks its TTL. It reports a TTL that has already expired: a store keeps the larger
 // TTL, so the heartbeat would have no effect (src/storage/txn/commands/txn_heart_beat.rs). It also reports a remaining
 // TTL that exceeds both a new lock's TTL and three times the transaction's age: if the client crashed, its locks would
-// block other transactions for that long. A new lock's TTL counts from the transaction's first lock, because a slow
-// response of PD makes the client underestimate the age at that time.
+// block other transactions for that long. A new lock's TTL counts as at least the minimum, because a slow response of
+// PD makes the client underestimate the age at its first lock.
 func (m *Invariants) Renewed(q *ports.TxnHeartBeatRequest, at ports.Instant) {
 	t := m.txn(q.StartTS)
 	t.beatPending = true
@@ -174,7 +173,7 @@ func (m *Invariants) Renewed(q *ports.TxnHeartBeatRequest, at ports.Instant) {
 	}
 	age := m.age(q.StartTS, at)
 	ttl := time.Duration(q.AdviseLockTTL)*time.Millisecond - age
-	if t.newLockTTL > 0 && ttl > max(t.newLockTTL, 3*age)+ttlTolerance {
+	if t.newLockTTL > 0 && ttl > max(t.newLockTTL, m.minTTL, 3*age)+ttlTolerance {
 		m.report("%d asks for another %v, %v after its start; its new locks live for %v", q.StartTS, ttl, age, t.newLockTTL)
 	}
 }
