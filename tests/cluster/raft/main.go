@@ -38,6 +38,6 @@ func main() {
 	if err != nil {
 		log.Fatal("start store: ", err)
 	}
-	storeserver.Serve(*address, store,
+	storeserver.Serve(*address, checkedAppends{store},
 		func(rpc *grpc.Server) { deadlock.RegisterDeadlockServer(rpc, store) })
 }

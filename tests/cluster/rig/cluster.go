@@ -79,8 +79,7 @@ func Start(ctx context.Context, s Servers, dir string, config Config) (*Cluster,
 	})
 }
 
-// startTries is the maximum number of attempts to start a cluster. Another process may take a server's port first, and
-// the Raft stores sometimes panic while their first regions are split and replicated ("tocommit is out of range").
+// startTries is the maximum number of attempts to start a cluster. Another process may take a server's port first.
 const (
 	startTries   = 6
 	startTimeout = 75 * time.Second
