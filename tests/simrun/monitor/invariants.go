@@ -44,6 +44,8 @@ type Invariants struct {
 	minTTL time.Duration
 	// clockOffset is how far PD's clock is ahead of the simulated clock.
 	clockOffset time.Duration
+	// delays holds how long the timestamps of PD's slow responses took to reach their clients.
+	delays map[ports.Timestamp]time.Duration
 	// advances is the history of the txn safe point. collectors holds the rules for clients that run GC.
 	advances   []safePointAdvance
 	collectors *Collectors
@@ -101,7 +103,7 @@ type txnState struct {
 	// ttl is the remaining TTL that the primary lock had at lockedAt.
 	lockedAt ports.Instant
 	ttl      time.Duration
-	// newLockTTL is the longest remaining TTL with which the transaction has locked keys.
+	// newLockTTL is the longest remaining TTL with which the transaction has locked keys, by the client's estimate.
 	newLockTTL time.Duration
 	sent       int
 	// generation is the generation of the latest flush.
@@ -123,6 +125,7 @@ func NewInvariants(data Columns, allocated func() ports.Timestamp) *Invariants {
 		data: data, allocated: allocated, late: map[ports.Timestamp]*txnState{}, reads: map[string]*ports.Timestamp{},
 		pushed: map[push]bool{}, lockHits: map[ports.Timestamp][]lockHit{}, expiries: map[ports.Timestamp]lockExpiry{},
 		safePoints: map[ports.KeyspaceID]ports.GCState{}, minTTL: defaultLockTTL,
+		delays: map[ports.Timestamp]time.Duration{},
 	}
 }
 

@@ -116,7 +116,8 @@ func (m *Invariants) Locking(q *ports.PrewriteRequest, at ports.Instant) {
 	if t.began == 0 {
 		t.began = at
 	}
-	t.newLockTTL = max(t.newLockTTL, time.Duration(q.TTL)*time.Millisecond-m.age(q.StartTS, at))
+	knownAge := m.age(q.StartTS, at) - m.delays[q.StartTS]
+	t.newLockTTL = max(t.newLockTTL, time.Duration(q.TTL)*time.Millisecond-knownAge)
 	if age := at.Sub(t.began).Milliseconds(); int64(q.TTL) < age {
 		m.report("%d locks keys for %d ms after its start, which is %d ms ago", q.StartTS, q.TTL, age)
 	}
@@ -146,6 +147,14 @@ func (m *Invariants) Clock(ts ports.Timestamp, at ports.Instant) {
 	m.clockOffset = max(m.clockOffset, physical(ts)-time.Duration(at))
 }
 
+// Delivered records that a timestamp has reached its client. The client cannot know how long the response took, so it
+// counts the age of a transaction from this instant.
+func (m *Invariants) Delivered(ts ports.Timestamp, at ports.Instant) {
+	if delay := m.age(ts, at); delay > ttlTolerance {
+		m.delays[ts] = delay
+	}
+}
+
 // age returns the age of a transaction at the given instant, by PD's clock.
 func (m *Invariants) age(start ports.Timestamp, at ports.Instant) time.Duration {
 	m.Clock(m.allocated(), at)
@@ -163,8 +172,7 @@ const ttlTolerance = 20 * time.Millisecond
 // Renewed records a heartbeat and checks its TTL. It reports a TTL that has already expired: a store keeps the larger
 // TTL, so the heartbeat would have no effect (src/storage/txn/commands/txn_heart_beat.rs). It also reports a remaining
 // TTL that exceeds both a new lock's TTL and three times the transaction's age: if the client crashed, its locks would
-// block other transactions for that long. A new lock's TTL counts as at least the minimum, because a slow response of
-// PD makes the client underestimate the age at its first lock.
+// block other transactions for that long.
 func (m *Invariants) Renewed(q *ports.TxnHeartBeatRequest, at ports.Instant) {
 	t := m.txn(q.StartTS)
 	t.beatPending = true
@@ -173,7 +181,7 @@ func (m *Invariants) Renewed(q *ports.TxnHeartBeatRequest, at ports.Instant) {
 	}
 	age := m.age(q.StartTS, at)
 	ttl := time.Duration(q.AdviseLockTTL)*time.Millisecond - age
-	if t.newLockTTL > 0 && ttl > max(t.newLockTTL, m.minTTL, 3*age)+ttlTolerance {
+	if t.newLockTTL > 0 && ttl > max(t.newLockTTL, 3*age)+ttlTolerance {
 		m.report("%d asks for another %v, %v after its start; its new locks live for %v", q.StartTS, ttl, age, t.newLockTTL)
 	}
 }

@@ -160,6 +160,21 @@ func TestHeartbeatTTLIsLimited(t *testing.T) {
 	}
 }
 
+// A client counts its first lock's TTL from the arrival of its start_ts. A later heartbeat may ask for that TTL, and
+// no more.
+func TestSlowTimestampShortensFirstLock(t *testing.T) {
+	at := func(ms int) ports.Instant { return ports.Instant(0).Add(time.Duration(ms) * time.Millisecond) }
+	for ttl, wrong := range map[uint64]int{5000: 0, 5100: 1} {
+		d := newDisk()
+		d.now = ports.ComposeTimestamp(9000, 0)
+		d.Clock(d.now, at(0))
+		d.Delivered(d.now, at(300))
+		d.Locking(&ports.PrewriteRequest{StartTS: d.now, TTL: 4200}, at(500))
+		d.Renewed(&ports.TxnHeartBeatRequest{StartTS: d.now, AdviseLockTTL: ttl}, at(1000))
+		require.Len(t, d.Wrong(), wrong, "TTL %d", ttl)
+	}
+}
+
 // A transaction's age counts from its start_ts, even if PD allocates no other timestamp for a long time.
 func TestTxnAgeCountsFromStartTS(t *testing.T) {
 	at := func(ms int) ports.Instant { return ports.Instant(0).Add(time.Duration(ms) * time.Millisecond) }

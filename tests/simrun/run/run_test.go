@@ -114,6 +114,11 @@ func TestSeedOfSlowFirstTimestamps(t *testing.T) {
 	require.Empty(t, run.Seed(20270108950070, nil).Wrong)
 }
 
+// In this seed a slow response of PD makes a transaction's first lock shorter than the TTL that its heartbeat asks for.
+func TestSeedOfSlowStartTimestamp(t *testing.T) {
+	require.Empty(t, run.Seed(20270108176313, nil).Wrong)
+}
+
 // In this seed seven batches of one commit wait for locks at the same time.
 func TestSeedOfCommitBehindManyLocks(t *testing.T) {
 	require.Empty(t, run.Seed(20270108170116, nil).Wrong)
