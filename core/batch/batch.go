@@ -58,6 +58,8 @@ type Batch struct {
 	// notBefore is the end of the batch's backoff. retry computes the backoff of the batch that repeats this one.
 	notBefore ports.Instant
 	retry     txn.Retry
+	// followsHeldLock is set if the batch has the other calls of a commit that a held lock has aborted.
+	followsHeldLock bool
 	// startBy is the latest start that leaves each call enough time, and leaveAt the earliest [Call].leaveAt.
 	startBy, leaveAt ports.Instant
 	// startedAt is the instant of Start, and progressAt that of the last run's end.

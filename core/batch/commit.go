@@ -138,7 +138,8 @@ type Result struct {
 //
 // The calls that have caused the abort try again together after a backoff, and so do the others, at once. A single such
 // call runs alone, or after a conflict soon does. If the cause is not known, only the calls that follow another
-// stay together.
+// stay together. An abort names only one locked key, and a batch can have many. So after a second held lock, only the
+// calls that share a key stay together.
 func (b *Batch) Finish(now ports.Instant, result *Result, random *sm.Rand) (retries []*Batch) {
 	calls := slices.DeleteFunc(slices.Clone(b.accepted), func(c *Call) bool { return c.state != Accepted })
 	b.noteResult(now, calls, result)
@@ -170,6 +171,7 @@ func (b *Batch) regroup(now ports.Instant, calls []*Call, result *Result, random
 	failure, isSuspect := &result.Outcome.Failure, b.suspects(result)
 	isKnown := slices.ContainsFunc(calls, isSuspect)
 	isConflict := failure.Code == sm.FailConflict && result.Cause != nil
+	isHeld := b.isHeldLock(result)
 	var suspects, others []*Call
 	for _, c := range calls {
 		switch {
@@ -181,7 +183,7 @@ func (b *Batch) regroup(now ports.Instant, calls []*Call, result *Result, random
 		switch {
 		case isSuspect(c), !isKnown && c.follows:
 			suspects = append(suspects, c)
-		case isKnown:
+		case isKnown && (c.contends || !isHeld || !b.followsHeldLock):
 			others = append(others, c)
 		default:
 			b.wake(c, Alone)
@@ -199,6 +201,7 @@ func (b *Batch) regroup(now ports.Instant, calls []*Call, result *Result, random
 	}
 	apart, together := New(b.config), New(b.config)
 	apart.lane = b.lane // the commit may not have tried their ranges, which therefore stay blocked
+	apart.followsHeldLock = isHeld
 	together.notBefore, together.retry = now.Add(backoff), b.retry
 	return b.repeat(b.repeat(nil, now, others, apart), now, suspects, together)
 }

@@ -33,6 +33,9 @@ const (
 	maxBlocked  = 256
 )
 
+// rerunsPerCommitTime is the rate at which new calls can make the waiting calls of a lane run again.
+const rerunsPerCommitTime = 2
+
 // blockedRanges holds the blocked ranges of a client, oldest first.
 type blockedRanges struct {
 	list []blockedRange
@@ -41,8 +44,7 @@ type blockedRanges struct {
 }
 
 // noteResult updates the client's blocked ranges with the result of the batch's commit. A region is unresponsive only
-// if the commit has made no progress for a commit time. A key is blocked only by the lock of a transaction that is
-// four commit times old, since the commits of other clients lock a hot key all the time.
+// if the commit has made no progress for a commit time.
 func (b *Batch) noteResult(now ports.Instant, calls []*Call, result *Result) {
 	s := &b.config.blocked
 	switch cause := result.Cause; {
@@ -54,10 +56,15 @@ func (b *Batch) noteResult(now ports.Instant, calls []*Call, result *Result) {
 				s.block(region, &s.unresponsive, now)
 			}
 		}
-	case cause != nil && txn.HolderAge(&result.Outcome.Failure.Wait) >= b.config.Pace.times(turnWait) &&
-		slices.ContainsFunc(calls, func(c *Call) bool { return c.hasWritten(cause.Key) }):
+	case b.isHeldLock(result) && slices.ContainsFunc(calls, func(c *Call) bool { return c.hasWritten(cause.Key) }):
 		s.block(ports.KeyRange{Start: cause.Key, End: key.Next(cause.Key)}, new(Lane), now)
 	}
+}
+
+// isHeldLock reports whether a commit was aborted by the lock of a transaction that is four commit times old. Younger
+// locks do not count, since the commits of other clients lock a hot key all the time.
+func (b *Batch) isHeldLock(result *Result) bool {
+	return result.Cause != nil && txn.HolderAge(&result.Outcome.Failure.Wait) >= b.config.Pace.times(turnWait)
 }
 
 // index returns the position of a range in the list, or -1.
@@ -139,7 +146,10 @@ func (c *Call) JoinLane(config *Config, now ports.Instant) *Batch {
 		return nil
 	}
 	b := c.lane.gathering(config)
-	b.notBefore = min(b.notBefore, now.Add(config.Pace.times(1))) // alone, a new call would not back off either
+	// Alone, a new call would not back off, so it shortens the batch's backoff. But all calls of the batch then run
+	// again, so that the wait must grow with their number to keep the cost of each new call constant.
+	wait := config.Pace.times(1 + time.Duration(len(b.calls)/rerunsPerCommitTime))
+	b.notBefore = min(b.notBefore, max(min(now.Add(wait), halfway(now, c.leaveAt)), now.Add(config.Pace.times(1))))
 	if !c.MayJoin(max(now, b.notBefore), &config.Pace) {
 		c.state = Alone
 		return nil

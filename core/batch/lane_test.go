@@ -1,6 +1,7 @@
 package batch_test
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -135,13 +136,28 @@ func TestRegionThatRespondsLeavesTheLaneOfTheOthers(t *testing.T) {
 	require.NotNil(t, c.laneOf("pb"))
 }
 
+// Each new call must cause a constant number of runs, however many calls wait.
 func TestNewCallShortensTheBackoffOfALane(t *testing.T) {
+	for calls, wait := range map[int]time.Duration{2: 20 * time.Millisecond, 20: 110 * time.Millisecond} {
+		c := newClient(t)
+		b, _ := c.run(slices.Repeat([]program{"pa"}, calls)...)
+		waiting := c.finish(b, time.Millisecond, heldLock([]byte("a"), time.Minute))[0]
+		earliest, _ := waiting.StartBetween()
+		require.Greater(t, earliest, c.now.Add(wait))
+		require.Same(t, waiting, c.laneOf("pa"))
+		earliest, _ = waiting.StartBetween()
+		require.Equal(t, c.now.Add(wait), earliest)
+	}
+}
+
+func TestSecondHeldLockKeepsOnlyCallsThatShareAKeyTogether(t *testing.T) {
 	c := newClient(t)
-	b, _ := c.run("pa", "pa")
-	waiting := c.finish(b, time.Millisecond, heldLock([]byte("a"), time.Minute))[0]
-	earliest, _ := waiting.StartBetween()
-	require.Greater(t, earliest, c.now.Add(100*time.Millisecond))
-	require.Same(t, waiting, c.laneOf("pa"))
-	earliest, _ = waiting.StartBetween()
-	require.Equal(t, c.now.Add(10*time.Millisecond), earliest)
+	b, calls := c.run("pa", "pb", "pc", "pd", "pd")
+	others := c.finish(b, time.Millisecond, heldLock([]byte("a"), time.Second))[0]
+	require.Equal(t, calls[1:], others.Calls())
+
+	c.start(others)
+	others = c.finish(others, time.Millisecond, heldLock([]byte("b"), time.Second))[0]
+	require.Equal(t, calls[3:], others.Calls())
+	require.Equal(t, batch.Alone, calls[2].State())
 }
