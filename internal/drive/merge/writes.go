@@ -134,7 +134,7 @@ func (s *store) finishWrites(b *batch, ev *ports.Event) (singles []*batch) {
 			alone = b.writes.Resend(i, ev.Reply)
 		}
 		if alone == nil {
-			s.pending.remove(m.written, b.ticket.sentAt)
+			s.pending.remove(m.written, b.ticket.sentAt, served)
 			continue
 		}
 		single := s.newBatch(b.ticket.key, &b.class)

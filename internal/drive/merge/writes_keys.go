@@ -16,7 +16,8 @@ func hashKey(key []byte) keyHash { return keyHash(crc32.ChecksumIEEE(key)) }
 // src/storage/txn/latch.rs), so a key with a long queue must stay out of the batches of ordinary keys.
 type pendingKeys map[keyHash]pendingKey
 
-// pendingKey counts the unanswered writes of a key. They end roughly in order, so none is older than since.
+// pendingKey counts the unanswered writes of a key. The store serves them roughly in order, so none is older than
+// since.
 type pendingKey struct {
 	writes int
 	since  ports.Instant
@@ -33,10 +34,13 @@ func (p pendingKeys) add(key keyHash, now ports.Instant) time.Duration {
 	return now.Sub(k.since)
 }
 
-// remove records the end of a write that was sent at the given instant.
-func (p pendingKeys) remove(key keyHash, sentAt ports.Instant) {
+// remove records the end of a write that was sent at the given instant. A write that was not served says nothing
+// about older ones: a store rejects a queued write at its own deadline, which for a retry is near.
+func (p pendingKeys) remove(key keyHash, sentAt ports.Instant, served bool) {
 	k := p[key]
-	k.since = max(k.since, sentAt)
+	if served {
+		k.since = max(k.since, sentAt)
+	}
 	if k.writes--; k.writes > 0 {
 		p[key] = k
 	} else {

@@ -152,6 +152,19 @@ func TestContendedKeyStaysOutOfTheBatchesOfOthers(t *testing.T) {
 	require.Empty(t, contended.ticket.store.pending)
 }
 
+// The store rejects a newer write of k, while an older one stays unanswered.
+func TestKeyStaysContendedAfterARejectedWrite(t *testing.T) {
+	r, unanswered := newWritingRig(t)
+	r.finish(unanswered[1:]...)
+	r.serve(40, 40*ms)
+	busy := &ports.RawWriteReply{ReplyHeader: ports.ReplyHeader{Fault: &ports.RegionFault{Kind: ports.FaultServerIsBusy}}}
+	r.admit(put("k"), time.Minute).ticket.Finish(&ports.Event{Kind: ports.EventReply, Now: r.Now(), Reply: busy})
+	r.admitMany(7, put("other"))
+	require.False(t, r.admit(put("k"), time.Minute).joined())
+	_, batch := r.merge(put("a"), put("b"))
+	require.Equal(t, batchPut("a", "b"), batch.req)
+}
+
 func TestRejectedTTLsLeaveOtherWritesMerged(t *testing.T) {
 	r, _ := newWritingRig(t)
 	expiring := func(key string) ports.Request { return &ports.RawPutRequest{Key: []byte(key), TTL: 1, ForCAS: true} }
