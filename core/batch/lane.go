@@ -44,19 +44,24 @@ type blockedRanges struct {
 }
 
 // noteResult updates the client's blocked ranges with the result of the batch's commit. A region is unresponsive only
-// if the commit has made no progress for a commit time.
+// if the commit has made no progress for a commit time, and until it reports a held lock. The commits of a locked key's
+// lane wait for that lock, so they say nothing about a region.
 func (b *Batch) noteResult(now ports.Instant, calls []*Call, result *Result) {
 	s := &b.config.blocked
 	switch cause := result.Cause; {
 	case result.Outcome.Kind == txn.Committed:
 		s.unblock(b.lane, calls)
 	case len(result.Unanswered) > 0:
+		isSilent := now.Sub(result.Since) >= b.config.Pace.times(1) && (b.lane == nil || b.lane == &s.unresponsive)
 		for _, region := range result.Unanswered {
-			if now.Sub(result.Since) >= b.config.Pace.times(1) || s.index(region) >= 0 {
+			if isSilent || s.index(region) >= 0 {
 				s.block(region, &s.unresponsive, now)
 			}
 		}
 	case b.isHeldLock(result) && slices.ContainsFunc(calls, func(c *Call) bool { return c.hasWritten(cause.Key) }):
+		s.list = slices.DeleteFunc(s.list, func(r blockedRange) bool {
+			return r.lane == &s.unresponsive && r.Contains(cause.Key)
+		})
 		s.block(ports.KeyRange{Start: cause.Key, End: key.Next(cause.Key)}, new(Lane), now)
 	}
 }

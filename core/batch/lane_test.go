@@ -136,6 +136,29 @@ func TestRegionThatRespondsLeavesTheLaneOfTheOthers(t *testing.T) {
 	require.NotNil(t, c.laneOf("pb"))
 }
 
+// In the lane of the unresponsive regions, the calls of all locked keys would abort each other, and those of a hot key.
+func TestHeldLockDoesNotMakeItsRegionUnresponsive(t *testing.T) {
+	region := unanswered('a')
+	region.Unanswered[0].End = []byte("z")
+	t.Run("a slow commit of the lock's lane", func(t *testing.T) {
+		c := newClient(t)
+		b, _ := c.run("pa", "pa")
+		locked := c.finish(b, time.Millisecond, heldLock([]byte("a"), time.Second))[0]
+		c.start(locked)
+		c.finish(locked, 20*time.Millisecond, region)
+		require.Nil(t, c.laneOf("pb"))
+	})
+	t.Run("the region reports the lock", func(t *testing.T) {
+		c := newClient(t)
+		b, _ := c.run("pa", "pa")
+		silent := c.finish(b, 20*time.Millisecond, region)[0]
+		c.start(silent)
+		locked := c.finish(silent, time.Millisecond, heldLock([]byte("a"), time.Second))[0]
+		require.Nil(t, c.laneOf("pb"))
+		require.Same(t, locked, c.laneOf("pa"))
+	})
+}
+
 // Each new call must cause a constant number of runs, however many calls wait.
 func TestNewCallShortensTheBackoffOfALane(t *testing.T) {
 	for calls, wait := range map[int]time.Duration{2: 20 * time.Millisecond, 20: 110 * time.Millisecond} {
