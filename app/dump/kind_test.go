@@ -5,6 +5,7 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -52,6 +53,16 @@ func TestTextIsNotLoadedAmongTheOtherKindInLaterRegions(t *testing.T) {
 		_, err := Load(w.Context(), db, file("key,value\na,1\nc,2\n"), LoadOptions{Raw: true})
 		require.ErrorIs(w, err, ErrKind)
 		require.Empty(w, contents(w, db, true))
+	})
+}
+
+func TestSearchForTheOtherKindIsRepeatedAfterAStall(t *testing.T) {
+	simulate(t, sim.Config{API: sim.APIV1}, 1, func(w *simtest.World, db *app.Client) {
+		store(w, w.Client("other"), false, data{"a": "1"})
+		stalledUntil := time.Now().Add(2500 * time.Millisecond)
+		w.Intercept(ports.VerbRawScan, func(x *sim.Exchange) { x.Delay(max(time.Until(stalledUntil), 0)) })
+		_, err := Load(w.Context(), db, file("key,value\nb,1\nc,2\n"), LoadOptions{Raw: true})
+		require.ErrorIs(w, err, ErrKind)
 	})
 }
 

@@ -23,10 +23,15 @@ const (
 // HasKeysAtStart reports whether the first regions of a range have raw keys, or transactional keys if raw is false. It
 // returns false if the search fails.
 func HasKeysAtStart(ctx context.Context, db *app.Client, raw bool, r app.KeyRange) bool {
+	found, _ := FindKeysAtStart(ctx, db, raw, r) // found is false after an error
+	return found
+}
+
+// FindKeysAtStart is like [HasKeysAtStart], but returns the error of a search that has failed or timed out.
+func FindKeysAtStart(ctx context.Context, db *app.Client, raw bool, r app.KeyRange) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	found, _ := FindKeys(ctx, db, raw, r, ProbeRegions) // found is false after an error
-	return found
+	return FindKeys(ctx, db, raw, r, ProbeRegions)
 }
 
 // FindKeys reports whether a range has raw keys, or transactional keys if raw is false. regions is the number of
