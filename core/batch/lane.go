@@ -17,6 +17,8 @@ type Lane struct {
 	Driver any
 	// next is the lane's newest batch, or nil if that has finished. Calls join it until it is sealed.
 	next *Batch
+	// holderAge is how old the transaction that holds the lane's key was at the last abort.
+	holderAge time.Duration
 }
 
 // blockedRange is a locked key or an unresponsive region that has aborted a shared commit.
@@ -33,8 +35,12 @@ const (
 	maxBlocked  = 256
 )
 
-// rerunsPerCommitTime is the rate at which new calls can make the waiting calls of a lane run again.
-const rerunsPerCommitTime = 2
+// New calls make the waiting calls of a lane run again at rerunsPerCommitTime, or more often if the lane would
+// otherwise try less than triesPerAge times while the lock's age doubles.
+const (
+	rerunsPerCommitTime = 2
+	triesPerAge         = 32
+)
 
 // blockedRanges holds the blocked ranges of a client, oldest first.
 type blockedRanges struct {
@@ -44,8 +50,8 @@ type blockedRanges struct {
 }
 
 // noteResult updates the client's blocked ranges with the result of the batch's commit. A region is unresponsive only
-// if the commit has made no progress for a commit time, and until it reports a held lock. The commits of a locked key's
-// lane wait for that lock, so they say nothing about a region.
+// if the commit has made no progress for a commit time, and until it reports a held lock within four. The commits of a
+// locked key's lane wait for that lock, so they say nothing about a region.
 func (b *Batch) noteResult(now ports.Instant, calls []*Call, result *Result) {
 	s := &b.config.blocked
 	switch cause := result.Cause; {
@@ -59,10 +65,12 @@ func (b *Batch) noteResult(now ports.Instant, calls []*Call, result *Result) {
 			}
 		}
 	case b.isHeldLock(result) && slices.ContainsFunc(calls, func(c *Call) bool { return c.hasWritten(cause.Key) }):
+		isQuick := now < b.config.Pace.TurnEnd(b.progressAt)
 		s.list = slices.DeleteFunc(s.list, func(r blockedRange) bool {
-			return r.lane == &s.unresponsive && r.Contains(cause.Key)
+			return isQuick && r.lane == &s.unresponsive && r.Contains(cause.Key)
 		})
-		s.block(ports.KeyRange{Start: cause.Key, End: key.Next(cause.Key)}, new(Lane), now)
+		l := s.block(ports.KeyRange{Start: cause.Key, End: key.Next(cause.Key)}, new(Lane), now)
+		l.holderAge = txn.HolderAge(&result.Outcome.Failure.Wait)
 	}
 }
 
@@ -79,8 +87,9 @@ func (s *blockedRanges) index(r ports.KeyRange) int {
 	})
 }
 
-// block adds a range, whose calls go to the given lane. A range that is blocked already keeps its lane.
-func (s *blockedRanges) block(r ports.KeyRange, l *Lane, now ports.Instant) {
+// block adds a range, whose calls go to the given lane. A range that is blocked already keeps its lane. block
+// returns the range's lane.
+func (s *blockedRanges) block(r ports.KeyRange, l *Lane, now ports.Instant) *Lane {
 	if i := s.index(r); i >= 0 {
 		l = s.list[i].lane
 		s.list = slices.Delete(s.list, i, i+1)
@@ -89,6 +98,7 @@ func (s *blockedRanges) block(r ports.KeyRange, l *Lane, now ports.Instant) {
 	}
 	r = ports.KeyRange{Start: bytes.Clone(r.Start), End: bytes.Clone(r.End)}
 	s.list = append(s.list, blockedRange{r, l, now.Add(blockedTime)})
+	return l
 }
 
 // unblock removes the ranges of a lane to which one of the calls has written.
@@ -152,8 +162,9 @@ func (c *Call) JoinLane(config *Config, now ports.Instant) *Batch {
 	}
 	b := c.lane.gathering(config)
 	// Alone, a new call would not back off, so it shortens the batch's backoff. But all calls of the batch then run
-	// again, so that the wait must grow with their number to keep the cost of each new call constant.
-	wait := config.Pace.times(1 + time.Duration(len(b.calls)/rerunsPerCommitTime))
+	// again, so that the wait must grow to keep the cost of each new call constant. It stays far below the lock's age,
+	// or the batch would miss the gaps between a series of locks.
+	wait := min(config.Pace.times(1+time.Duration(len(b.calls)/rerunsPerCommitTime)), c.lane.holderAge/triesPerAge)
 	b.notBefore = min(b.notBefore, max(min(now.Add(wait), halfway(now, c.leaveAt)), now.Add(config.Pace.times(1))))
 	if !c.MayJoin(max(now, b.notBefore), &config.Pace) {
 		c.state = Alone

@@ -157,19 +157,34 @@ func TestHeldLockDoesNotMakeItsRegionUnresponsive(t *testing.T) {
 		require.Nil(t, c.laneOf("pb"))
 		require.Same(t, locked, c.laneOf("pa"))
 	})
+	t.Run("unless the report is slow too", func(t *testing.T) {
+		c := newClient(t)
+		b, _ := c.run("pa", "pa")
+		silent := c.finish(b, 20*time.Millisecond, region)[0]
+		c.start(silent)
+		c.finish(silent, 40*time.Millisecond, heldLock([]byte("a"), time.Second))
+		require.NotNil(t, c.laneOf("pb"))
+	})
 }
 
-// Each new call must cause a constant number of runs, however many calls wait.
+// Each new call must cause a constant number of runs, however many calls wait. A young lock is tried more often.
 func TestNewCallShortensTheBackoffOfALane(t *testing.T) {
-	for calls, wait := range map[int]time.Duration{2: 20 * time.Millisecond, 20: 110 * time.Millisecond} {
+	for _, tt := range []struct {
+		calls     int
+		age, wait time.Duration
+	}{
+		{2, time.Minute, 20 * time.Millisecond},
+		{20, time.Minute, 110 * time.Millisecond},
+		{20, 960 * time.Millisecond, 30 * time.Millisecond},
+	} {
 		c := newClient(t)
-		b, _ := c.run(slices.Repeat([]program{"pa"}, calls)...)
-		waiting := c.finish(b, time.Millisecond, heldLock([]byte("a"), time.Minute))[0]
+		b, _ := c.run(slices.Repeat([]program{"pa"}, tt.calls)...)
+		waiting := c.finish(b, time.Millisecond, heldLock([]byte("a"), tt.age))[0]
 		earliest, _ := waiting.StartBetween()
-		require.Greater(t, earliest, c.now.Add(wait))
+		require.Greater(t, earliest, c.now.Add(tt.wait))
 		require.Same(t, waiting, c.laneOf("pa"))
 		earliest, _ = waiting.StartBetween()
-		require.Equal(t, c.now.Add(wait), earliest)
+		require.Equal(t, c.now.Add(tt.wait), earliest)
 	}
 }
 
