@@ -32,9 +32,10 @@ func (c *Call) locate(env *sm.Env, now ports.Instant, out *sm.Effects) bool {
 	case r == nil:
 		c.lookUpRegion(env, now, key, out)
 		return false
-	case c.spec.By == ByRegion && c.region != nil && r.Epoch.Version < c.region.Epoch.Version:
+	case c.spec.By == ByRegion && c.region != nil && r.Epoch.Version < c.region.Epoch.Version && c.round.count == 0:
 		// The entry has expired, and PD has reported an older one. A regrouping would wait for a newer version than the
-		// call's, which has not failed.
+		// call's, which has not failed. After a round of failures it may be gone, and the cache, which no longer has it,
+		// would never reload it.
 		r = c.region
 	case c.spec.By == ByRegion && !sameRange(r.RegionVersion, c.spec.Region):
 		c.regroup()

@@ -129,6 +129,11 @@ func TestSeedOfOlderRegionFromPD(t *testing.T) {
 	require.Empty(t, run.Seed(20270108176248, nil).Wrong)
 }
 
+// In this seed a region is merged away while PD reports an older version. Its calls must not keep it.
+func TestSeedOfMergedRegionAndOlderPD(t *testing.T) {
+	require.Empty(t, run.Seed(20270109300683, nil).Wrong)
+}
+
 // TestSeedsOfBulk runs large transactions, which few of the first seeds have. Its seeds cover region changes, all
 // faults, and runs in which no step may fail.
 func TestSeedsOfBulk(t *testing.T) {
