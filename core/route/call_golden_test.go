@@ -108,8 +108,8 @@ func parseStores(t *testing.T, text string) smtest.Stores {
 	return list
 }
 
-// parseSpec parses a call's arguments: key=k, end=k, bound=k, region=2:1.1 (with key), deadline, timeout, write. With
-// the argument pause, the parent backs off after the first reply.
+// parseSpec parses a call's arguments: key=k, end=k, bound=k, region=2:1.1 (with key), deadline, timeout, write,
+// atomic. With the argument pause, the parent backs off after the first reply.
 func parseSpec(t *testing.T, d *datadriven.TestData) Spec {
 	spec := Spec{Deadline: ports.Instant(10 * time.Second), Timeout: 5 * time.Second}
 	for _, arg := range d.CmdArgs {
@@ -135,6 +135,8 @@ func parseSpec(t *testing.T, d *datadriven.TestData) Spec {
 			spec.Deadline = ports.Instant(dl)
 		case "timeout":
 			spec.Timeout, err = time.ParseDuration(value)
+		case "atomic":
+			spec.Verb, spec.Atomic, spec.Once = ports.VerbRawPut, true, true
 		case "write":
 			spec.Verb = ports.VerbPrewrite
 		default:
