@@ -38,7 +38,7 @@ type peerState struct {
 	triedAsReplica bool
 	// rejected means that the server at the store's address rejected the request at the transport level.
 	rejected bool
-	// confirmed means that another peer named this peer as the leader, or that it has served a shared leader check.
+	// confirmed means that another peer named this peer as the leader, or that it has served a leader check.
 	confirmed bool
 	// retryAt is the end of the backoff that the store demanded. The call waits for it when the peer is picked again or no
 	// peer is left, but not before trying another peer.
