@@ -57,7 +57,8 @@ func beforeProposal(text string) bool {
 func (e *KeyError) MayBeApplied() bool {
 	switch e.Kind {
 	case KeyLocked, KeyWriteConflict, KeyAlreadyExists, KeyDeadlock, KeyCommitTSExpired, KeyTxnNotFound,
-		KeyCommitTSTooLarge, KeyAssertionFailed, KeyPrimaryMismatch, KeyTxnLockNotFound:
+		KeyCommitTSTooLarge, KeyAssertionFailed, KeyPrimaryMismatch, KeyTxnLockNotFound, KeyUpgradeInFlight,
+		KeySecondUpgrader, KeySharedLockLost:
 		return false
 	case KeyRetryable, KeyAbort:
 		return afterProposal(e.Text)

@@ -47,8 +47,8 @@ func TestRegionFaultMayBeApplied(t *testing.T) {
 
 // TiKV returns every known kind of key error before it writes anything.
 func TestKeyErrorMayBeApplied(t *testing.T) {
-	for kind := ports.KeyErrorNone; kind <= ports.KeyTxnLockNotFound+1; kind++ {
-		known := kind > ports.KeyErrorOther && kind <= ports.KeyTxnLockNotFound
+	for kind := ports.KeyErrorNone; kind <= ports.KeySharedLockLost+1; kind++ {
+		known := kind > ports.KeyErrorOther && kind <= ports.KeySharedLockLost
 		require.Equal(t, !known, (&ports.KeyError{Kind: kind}).MayBeApplied(), "kind %d", kind)
 	}
 	for text, want := range map[string]bool{

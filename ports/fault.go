@@ -85,6 +85,12 @@ const (
 	KeyAssertionFailed
 	KeyPrimaryMismatch
 	KeyTxnLockNotFound
+	// KeyUpgradeInFlight means that an earlier request of the same transaction still waits to upgrade the shared lock.
+	KeyUpgradeInFlight
+	// KeySecondUpgrader means that another transaction, LockTS, already waits to upgrade the shared lock.
+	KeySecondUpgrader
+	// KeySharedLockLost means that the transaction does not hold the shared lock that it tried to upgrade.
+	KeySharedLockLost
 )
 
 // ConflictReason says which check found a write conflict (kvrpcpb.WriteConflict.Reason).
@@ -108,8 +114,8 @@ type KeyError struct {
 	Text string
 	// Lock is set for Locked and PrimaryMismatch.
 	Lock Lock
-	// Key is set for WriteConflict, AlreadyExists, CommitTSExpired, AssertionFailed and TxnLockNotFound. Primary is set
-	// for WriteConflict and TxnNotFound.
+	// Key is set for WriteConflict, AlreadyExists, CommitTSExpired, AssertionFailed, TxnLockNotFound and the errors of an
+	// upgrade. Primary is set for WriteConflict and TxnNotFound.
 	Key, Primary []byte
 	// StartTS is the start_ts of the transaction that got the error.
 	StartTS Timestamp

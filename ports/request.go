@@ -256,6 +256,9 @@ type PessimisticLockRequest struct {
 	// ForceLock acquires the lock even if there is a newer version, and lets a waiting request acquire the lock when it is
 	// woken (kvrpcpb: WakeUpModeForceLock).
 	ForceLock bool
+	// Upgrade turns the transaction's shared locks into exclusive ones (kvrpcpb: is_shared_lock_upgrade). It needs
+	// [FeatureSharedLockUpgrades], and excludes ForceLock.
+	Upgrade bool
 }
 
 // ScanLockRequest lists the locks in Range whose start_ts is at most MaxTS. It returns at most Limit locks; 0 means no

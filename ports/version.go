@@ -32,7 +32,7 @@ type feature struct {
 // features returns the TiKV features that the client uses and that were added after version 3 (tikv:
 // src/server/service/kv.rs of each release). Features that were added after 8.5 are listed under 9.0.0-beta.2, which
 // was the name of TiKV's next version when they were added.
-func features() [16]feature {
+func features() [17]feature {
 	next := version{9, 0, 0, rankBeta + 2}
 	return [...]feature{
 		{since: version{4, 0, 0}, text: "transactions"},
@@ -58,6 +58,9 @@ func features() [16]feature {
 		{since: next, text: "compare-and-delete of raw keys", flag: FeatureRawCompareAndDelete},
 		{ // src/storage/txn/commands/mod.rs: a store without the feature panics
 			since: next, patch: version{8, 5, 6}, text: "shared locks", flag: FeatureSharedLocks,
+		},
+		{ // src/storage/txn/actions/check_txn_status.rs: rollback_shared_lock asserts that the key is no primary
+			since: next, text: "shared primaries and upgrades of shared locks", flag: FeatureSharedLockUpgrades,
 		},
 		{since: next, patch: version{8, 5, 6}, text: "commit timestamps of reads", flag: FeatureReadCommitTS},
 		{ // components/cdc/src/delegate.rs: push_lock panics (tikv/tikv#18498)

@@ -57,7 +57,7 @@ func TestOldVersionsAreLoggedOnce(t *testing.T) {
 			require.Equal(t, len(c.want), strings.Count(out.String(), `level=WARN msg="TiKV`), out.String())
 			if c.first == "8.5.7" {
 				require.Contains(t, out.String(), `level=DEBUG msg="some features need an unreleased version of TiKV" `+
-					`version=8.5.7 missing="[compare-and-delete of raw keys]"`)
+					`version=8.5.7 missing="[compare-and-delete of raw keys shared primaries and upgrades of shared locks]"`)
 			}
 			for _, text := range c.want {
 				require.Contains(t, out.String(), text)

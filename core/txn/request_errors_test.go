@@ -17,7 +17,8 @@ func TestKeyErrorsMapToFailureCodes(t *testing.T) {
 		ports.KeyCommitTSExpired: sm.FailProtocol, ports.KeyTxnNotFound: sm.FailProtocol,
 		ports.KeyCommitTSTooLarge: sm.FailProtocol, ports.KeyAssertionFailed: sm.FailAssertion,
 		ports.KeyPrimaryMismatch: sm.FailProtocol, ports.KeyTxnLockNotFound: sm.FailTxnAborted,
-		ports.KeyTxnLockNotFound + 1: sm.FailProtocol,
+		ports.KeyUpgradeInFlight: sm.FailProtocol, ports.KeySecondUpgrader: sm.FailDeadlock,
+		ports.KeySharedLockLost: sm.FailTxnAborted, ports.KeySharedLockLost + 1: sm.FailProtocol,
 	}
 	for kind, code := range want {
 		key := []byte("k")
