@@ -23,7 +23,7 @@ const notationsTopic = `--key-format and --value-format select one of these nota
             dropped, UTF-16 with that mark becomes UTF-8, and CRLF becomes LF
   tuple     the elements of a key, not for values: '("order", 7)'
 
-A tuple's elements are written like "ada", 7, 1.5, true, b"\x00" and
+A tuple's elements are written like "ada", 7, 1.5, true, b"\x00", time(2030-12-31T23:59:59.5Z) and
 uuid(123e4567-e89b-12d3-a456-426614174000). In the tuple notation, a key that is not a tuple is written
 as a quoted string with escapes. Dumps and the output of --json and --hex always contain the encoded key
 instead of the tuple.

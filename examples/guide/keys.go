@@ -11,12 +11,12 @@ import (
 // orders has keys such as orders.Key("ada", 7), which sort by customer, and then by number.
 var orders = tuple.Of2[string, uint64](tuple.New("shop").Sub("order"))
 
-// events has keys such as events.Key(t.UnixMilli(), id), which sort by time. The ID keeps equal times apart.
-var events = tuple.Of2[int64, string](tuple.New("event"))
+// events has keys such as events.Key(time.Now(), id), which sort by time. The ID keeps equal times apart.
+var events = tuple.Of2[time.Time, string](tuple.New("event"))
 
 // eventsBetween returns the range of the events at or after start, and before end.
 func eventsBetween(start, end time.Time) tikvx.KeyRange {
-	return events.Range(tuple.From(start.UnixMilli()), tuple.Before(end.UnixMilli()))
+	return events.Range(tuple.From(start), tuple.Before(end))
 }
 
 // latestOrders returns a customer's last n orders, newest first.
