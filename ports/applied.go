@@ -27,7 +27,7 @@ func (f *RegionFault) MayBeApplied() bool {
 		FaultRaftEntryTooLarge, FaultMaxTimestampNotSynced, FaultReadIndexNotReady, FaultProposalInMergingMode,
 		FaultDataIsNotReady, FaultRegionNotInitialized, FaultDiskFull, FaultRecoveryInProgress,
 		FaultFlashbackInProgress, FaultFlashbackNotPrepared, FaultIsWitness, FaultMismatchPeerID,
-		FaultBucketVersionNotMatch:
+		FaultBucketVersionNotMatch, FaultIncompatibleRequest:
 		return false
 	case faultKinds:
 	}

@@ -1,6 +1,9 @@
 package ports
 
-import "time"
+import (
+	"strings"
+	"time"
+)
 
 // FaultKind is the type of a TiKV region error (errorpb.Error). [RegionFault.MayBeApplied] reports whether a write that
 // failed with the error may have been applied.
@@ -32,6 +35,8 @@ const (
 	FaultMismatchPeerID
 	FaultBucketVersionNotMatch
 	FaultUndeterminedResult
+	// FaultIncompatibleRequest means that the store does not admit the request's transaction protocol version.
+	FaultIncompatibleRequest
 	faultKinds
 )
 
@@ -61,6 +66,12 @@ type RegionFault struct {
 	// BucketVersion and BucketKeys belong to BucketVersionNotMatch.
 	BucketVersion uint64
 	BucketKeys    [][]byte
+}
+
+// LockQueueFull reports whether a ServerIsBusy only means that too many requests wait for one shared lock. The store
+// itself is not busy (tikv: src/storage/lock_manager/lock_waiting_queue.rs, shared_wait_capacity).
+func (f *RegionFault) LockQueueFull() bool {
+	return f.Kind == FaultServerIsBusy && strings.HasPrefix(f.Text, "shared lock wait queue is full")
 }
 
 // KeyErrorKind is the type of a key error (kvrpcpb.KeyError).
@@ -174,5 +185,7 @@ const (
 // Cause is the reason for a transport or PD failure. Text is short and contains no keys.
 type Cause struct {
 	Kind CauseKind
-	Text string
+	// BadCertificate marks a CauseConnection for which the server's certificate has failed verification.
+	BadCertificate bool
+	Text           string
 }

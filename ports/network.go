@@ -12,6 +12,15 @@ const SilenceLimit = time.Second
 // or a probe may time out sooner. The setup then continues, so that later ones can use the connection.
 const ConnectLimit = 10 * time.Second
 
+// NoisyGroups lists the resource groups that a store blames for its overload. A [Network] reports it to the sink of
+// Watch, as the Value of a [FactValue] with the store's ID. Each report replaces the previous one, and expires after
+// [HealthFeedbackTTL].
+type NoisyGroups struct{ Names []string }
+
+// HealthFeedbackTTL is how long a store's health feedback is trusted. A store that serves requests sends new feedback
+// about once a second.
+const HealthFeedbackTTL = 5 * time.Second
+
 // Network sends requests to stores.
 //
 // Every Submit and every Probe results in exactly one event with the call's token: [EventReply], [EventLost] or

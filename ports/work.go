@@ -28,6 +28,8 @@ type Work struct {
 	// Persist is the time to write a Raft entry to the leader's log, and Replicate is the time until a quorum had the
 	// entry. These two overlap. Apply is the time from then until the entry was applied.
 	Persist, Replicate, Apply time.Duration
+	// KeyBytes is the total size of the keys that Keys counts, and of their values.
+	KeyBytes int64
 }
 
 // Add adds o to w.
@@ -43,6 +45,7 @@ func (w Work) Less(part Work) Work {
 func (w *Work) addTimes(o *Work, n int64) {
 	w.Keys += n * o.Keys
 	w.Versions += n * o.Versions
+	w.KeyBytes += n * o.KeyBytes
 	w.Skipped += n * o.Skipped
 	w.Tombstones += n * o.Tombstones
 	w.CachedBlocks += n * o.CachedBlocks

@@ -174,13 +174,13 @@ func (e *Engine[D]) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) int {
 	return i
 }
 
-// isServerBusy reports whether a reply is a ServerIsBusy error.
+// isServerBusy reports whether a reply is a ServerIsBusy error that concerns the store.
 func isServerBusy(reply ports.Reply) bool {
 	if reply == nil {
 		return false
 	}
 	fault := ports.FaultOf(reply)
-	return fault != nil && fault.Kind == ports.FaultServerIsBusy
+	return fault != nil && fault.Kind == ports.FaultServerIsBusy && !fault.LockQueueFull()
 }
 
 // stepWorker passes an event to a worker's call, regardless of the event's address.

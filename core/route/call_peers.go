@@ -36,7 +36,8 @@ type peerState struct {
 	// triedAsReplica means that the peer got a replica read or stale read, or was skipped because the read could not wait
 	// for it. These do not count in attempts and spent.
 	triedAsReplica bool
-	// rejected means that the server at the store's address rejected the request at the transport level.
+	// rejected means that the server at the store's address rejected the request at the transport level, or that its
+	// certificate failed verification.
 	rejected bool
 	// confirmed means that another peer named this peer as the leader, or that it has served a leader check.
 	confirmed bool

@@ -320,7 +320,8 @@ func (c *Call) onReplicaError(env *sm.Env, now ports.Instant, f *ports.RegionFau
 			return false
 		}
 	case ports.FaultNone, ports.FaultStoreNotMatch, ports.FaultRaftEntryTooLarge, ports.FaultMaxTimestampNotSynced,
-		ports.FaultFlashbackNotPrepared, ports.FaultBucketVersionNotMatch, ports.FaultUndeterminedResult:
+		ports.FaultFlashbackNotPrepared, ports.FaultBucketVersionNotMatch, ports.FaultUndeterminedResult,
+		ports.FaultIncompatibleRequest:
 		return false
 	}
 	c.route(env, now, out)

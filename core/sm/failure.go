@@ -29,7 +29,7 @@ const (
 	FailTxnAborted
 	// FailTxnTooOld: the transaction began too long ago to be committed.
 	FailTxnTooOld
-	// FailUnsupported: the operation met a lock of a type that this client cannot resolve.
+	// FailUnsupported: a store lacks a feature that the operation needs, or does not admit the client's protocol version.
 	FailUnsupported
 	// FailMisuse: the request is invalid. Nothing was sent.
 	FailMisuse

@@ -123,6 +123,7 @@ func (h *Hash) Endpoint(e ports.Endpoint) {
 // Cause writes a cause.
 func (h *Hash) Cause(c ports.Cause) {
 	h.Uint(uint64(c.Kind))
+	h.Bool(c.BadCertificate)
 	h.Text(c.Text)
 }
 
@@ -341,6 +342,11 @@ func (s *Store) Fingerprint(h *Hash) {
 	h.Endpoint(s.Via)
 	h.Instant(s.BusyUntil)
 	h.Instant(s.SlowUntil)
+	h.Int(len(s.NoisyGroups))
+	for _, group := range s.NoisyGroups {
+		h.Text(group)
+	}
+	h.Instant(s.NoisyUntil)
 	h.Instant(s.Reviewed)
 	h.Uint(uint64(s.Latency.Usual))
 	h.Uint(uint64(s.Latency.Last))

@@ -42,9 +42,9 @@ func TestExpenseOfAPlanIncludesItsTasks(t *testing.T) {
 	})
 	var e ports.Expense
 	StoreTimes(ports.VerbCoprocessor, body, &e)
-	require.Equal(t, ports.Expense{Served: 7 * time.Millisecond, Read: 70, Work: ports.Work{Keys: 7}}, e)
+	require.Equal(t, ports.Expense{Served: 7 * time.Millisecond, Read: 70, Work: ports.Work{Keys: 7, KeyBytes: 70}}, e)
 	reply := decodePlanReply(t, body)
-	require.Equal(t, ports.Work{Keys: 4}, reply.Tasks[1].Work)
+	require.Equal(t, ports.Work{Keys: 4, KeyBytes: 40}, reply.Tasks[1].Work)
 
 	var again ports.Expense
 	StoreTimes(ports.VerbCoprocessor, AppendStoreTimes(AppendReply(nil, reply), ports.VerbCoprocessor, e), &again)

@@ -73,10 +73,15 @@ func (d *Decoder) Forget() {
 func (d *Decoder) Decode(verb ports.Verb, body []byte) (ports.Reply, error) {
 	d.Forget()
 	d.lastVerb = verb
-	if decode := codecOf(verb).decodeReply; decode != nil {
-		return decode(d, body)
+	decode := codecOf(verb).decodeReply
+	if decode == nil {
+		return nil, malformed("reply to an unknown command")
 	}
-	return nil, malformed("reply to an unknown command")
+	reply, err := decode(d, body)
+	if err == nil && reply.Region() != nil {
+		readIncompatible(reply.Region(), submessage(body, faultFieldOf(verb)))
+	}
+	return reply, err
 }
 
 // Own marks the last reply as Owned if it is the reply to a get, a batch get, a scan or a plan, whose data the

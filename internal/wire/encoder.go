@@ -58,16 +58,19 @@ func (e *Encoder) Append(dst []byte, cluster uint64, hdr *ports.Header, req port
 	if m == nil {
 		return dst
 	}
-	dst = appendMessage(dst, m)
+	dst = declareVersion(appendMessage(dst, m), len(dst), req.Verb())
 	e.forget()
 	return dst
 }
+
+// spareBytes is the capacity that [appendMessage] leaves, so that [declareVersion] does not reallocate the message.
+const spareBytes = 4
 
 // appendMessage marshals a message and appends it to dst.
 func appendMessage(dst []byte, m message) []byte {
 	n := m.Size()
 	start := len(dst)
-	dst = slices.Grow(dst, n)[:start+n]
+	dst = slices.Grow(dst, n+spareBytes)[:start+n]
 	written, err := m.MarshalToSizedBuffer(dst[start:])
 	if err != nil || written != n {
 		// Size and MarshalToSizedBuffer differ only if another goroutine changes the request at the same time.

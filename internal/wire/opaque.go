@@ -21,7 +21,8 @@ func MethodOf(req ports.Request, stream bool) string {
 }
 
 // AppendOpaque appends an opaque request to dst, with the header merged into its context. Fields of the header that are
-// not zero replace those of the request's own context, and lists are joined.
+// not zero replace those of the request's own context, and lists are joined. The application reads the reply's locks,
+// so only its own context can declare a transaction protocol version.
 //
 // The result has a single context field. A second one would not do: TiKV's decoder replaces a message field that occurs
 // twice, instead of merging it (rust-protobuf: read_singular_message_into).
@@ -67,6 +68,7 @@ func DecodeOpaque(verb ports.Verb, faultField uint32, body []byte) (*ports.Opaqu
 			if err := setRegionError(&reply.ReplyHeader, f.bytes); err != nil {
 				return nil, err
 			}
+			readIncompatible(reply.Fault, f.bytes)
 		}
 	}
 	return reply, nil
@@ -90,7 +92,8 @@ func DecodeOpaqueRequest(method ports.OpaqueRequest, body []byte) (Request, erro
 // AppendOpaqueReply is the server's inverse of [DecodeOpaque].
 func AppendOpaqueReply(dst []byte, faultField uint32, reply *ports.OpaqueReply) []byte {
 	if reply.Fault != nil && faultField != 0 {
-		return appendBytes(dst, faultField, appendMessage(nil, faultToProto(reply.Fault)))
+		encoded := appendBytes(dst, faultField, appendMessage(nil, faultToProto(reply.Fault)))
+		return writeIncompatible(encoded, len(dst), faultField, reply.Fault)
 	}
 	return append(dst, reply.Data...)
 }

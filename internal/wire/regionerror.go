@@ -210,6 +210,6 @@ func setVariant(e *errorpb.Error, kind ports.FaultKind) {
 		e.MismatchPeerId = &errorpb.MismatchPeerId{}
 	case ports.FaultUndeterminedResult:
 		e.UndeterminedResult = &errorpb.UndeterminedResult{}
-	default: // faultToProto sets the variants with fields
+	default: // faultToProto sets the variants with fields, and writeIncompatible the one that kvproto lacks
 	}
 }

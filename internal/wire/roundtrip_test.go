@@ -598,13 +598,11 @@ func TestDamagedMessages(t *testing.T) {
 	})
 }
 
-// A store that rejects the client's protocol version also sets incompatible_request, which this kvproto lacks.
 func TestBusyTextBeginsWithTheReason(t *testing.T) {
-	const reason, incompatibleRequest = "txn_protocol_incompatible", 23
-	for text, want := range map[string]string{"": reason, reason: reason, "shared lock": reason + ": shared lock"} {
-		sent := appendMessage(nil, &errorpb.Error{Message: text, ServerIsBusy: &errorpb.ServerIsBusy{Reason: reason}})
-		var received errorpb.Error
-		require.NoError(t, received.Unmarshal(appendBytes(sent, incompatibleRequest, appendNumber(nil, 1, 1))))
-		require.Equal(t, &ports.RegionFault{Kind: ports.FaultServerIsBusy, Text: want}, faultFromProto(&received))
+	const reason = "shared lock wait queue is full"
+	for text, want := range map[string]string{"": reason, reason: reason, "details": reason + ": details"} {
+		f := faultFromProto(&errorpb.Error{Message: text, ServerIsBusy: &errorpb.ServerIsBusy{Reason: reason}})
+		require.Equal(t, &ports.RegionFault{Kind: ports.FaultServerIsBusy, Text: want}, f)
+		require.True(t, f.LockQueueFull())
 	}
 }

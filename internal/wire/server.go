@@ -80,7 +80,7 @@ func headerFromProto(c *kvrpcpb.Context) ports.Header {
 // AppendReply appends an encoded reply to dst. It appends nothing if the reply is not a type of package ports.
 func AppendReply(dst []byte, reply ports.Reply) []byte {
 	if m := replyToProto(reply); m != nil {
-		return appendMessage(dst, m)
+		return writeIncompatible(appendMessage(dst, m), len(dst), faultFieldOf(reply.Verb()), reply.Region())
 	}
 	return dst
 }

@@ -1,7 +1,6 @@
 package wire
 
 import (
-	"math"
 	"time"
 
 	"github.com/pingcap/kvproto/pkg/kvrpcpb"
@@ -32,8 +31,8 @@ func StoreTimes(verb ports.Verb, reply []byte, e *ports.Expense) {
 
 // decodeDetails is like [StoreTimes] for an encoded kvrpcpb.ExecDetailsV2.
 func decodeDetails(verb ports.Verb, details []byte, e *ports.Expense) {
-	// Field numbers in TimeDetailV2, WriteDetail and ScanDetailV2.
-	const fieldWait, fieldProcess, fieldTotal, fieldLockWait, fieldRead = 1, 2, 5, 17, 8
+	// Field numbers in TimeDetailV2 and WriteDetail.
+	const fieldWait, fieldProcess, fieldTotal, fieldLockWait = 1, 2, 5, 17
 	var scan, write, times detailValues
 	scan.decode(details, fieldScanDetail)
 	write.decode(details, fieldWriteDetail)
@@ -53,8 +52,8 @@ func decodeDetails(verb ports.Verb, details []byte, e *ports.Expense) {
 		}
 		e.Queued = max(total-e.Served, wait)
 	}
-	e.Read = int(scan.count(fieldRead, math.MaxInt32))
 	setWork(&e.Work, &scan, &write, &times)
+	e.Read = int(e.Work.KeyBytes)
 }
 
 // batchGetTimes corrects the wait and process times of a batch get. TiKV reports both in whole milliseconds, although
@@ -74,8 +73,8 @@ func batchGetTimes(wait, process time.Duration, times, scan *detailValues) (_, _
 	return wait, min(max(busy, process), process+time.Millisecond-1)
 }
 
-// AppendStoreTimes appends the times, the bytes read and the work of e to an encoded reply, if TiKV reports execution
-// details for the command.
+// AppendStoreTimes appends the times and the work of e to an encoded reply, if TiKV reports execution details for the
+// command. The bytes read are those of the work.
 func AppendStoreTimes(reply []byte, verb ports.Verb, e ports.Expense) []byte {
 	e.Sent, e.Received = 0, 0
 	if verb == ports.VerbCoprocessor {
@@ -98,7 +97,6 @@ func detailsToProto(verb ports.Verb, e *ports.Expense) *kvrpcpb.ExecDetailsV2 {
 	if verb != ports.VerbGet || e.Served > 0 {
 		times.WaitWallTimeNs, times.ProcessWallTimeNs = uint64(e.Queued), uint64(e.Served)
 	}
-	details.ScanDetailV2.ProcessedVersionsSize = uint64(e.Read)
 	details.WriteDetail.PessimisticLockWaitNanos = uint64(e.Locked)
 	return details
 }

@@ -29,7 +29,7 @@ func TestStoreTimesAreReadFromEveryReply(t *testing.T) {
 		body := marshal(t, x.response)
 		var e ports.Expense
 		StoreTimes(x.verb, body, &e)
-		want := ports.Expense{Queued: 500, Served: 300, Locked: 100, Read: 50, Work: ports.Work{Keys: 1}}
+		want := ports.Expense{Queued: 500, Served: 300, Locked: 100, Read: 50, Work: ports.Work{Keys: 1, KeyBytes: 50}}
 		if x.verb.Proposes() {
 			want.Queued, want.Served = 200, 600
 		}

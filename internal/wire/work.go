@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"math"
 	"time"
 
 	"github.com/pingcap/kvproto/pkg/kvrpcpb"
@@ -47,6 +48,7 @@ func (v *detailValues) count(number int, limit uint64) int64 {
 // setWork sets w from the values of a ScanDetailV2, a WriteDetail and a TimeDetailV2.
 func setWork(w *ports.Work, scan, write, times *detailValues) {
 	w.Keys, w.Versions = scan.count(1, maxCount), scan.count(2, maxCount)
+	w.KeyBytes = scan.count(8, math.MaxInt32)
 	w.Tombstones, w.Skipped = scan.count(3, maxCount), scan.count(4, maxCount)
 	w.CachedBlocks, w.Blocks, w.BlockBytes = scan.count(5, maxCount), scan.count(6, maxCount), scan.count(7, maxCount)
 	w.BlockRead, w.Snapshot, w.ReadIndex = scan.duration(9), scan.duration(10), scan.duration(11)+scan.duration(12)
@@ -60,6 +62,7 @@ func workToProto(w *ports.Work) *kvrpcpb.ExecDetailsV2 {
 	return &kvrpcpb.ExecDetailsV2{
 		ScanDetailV2: &kvrpcpb.ScanDetailV2{
 			ProcessedVersions: uint64(w.Keys), TotalVersions: uint64(w.Versions),
+			ProcessedVersionsSize:     uint64(w.KeyBytes),
 			RocksdbDeleteSkippedCount: uint64(w.Tombstones), RocksdbKeySkippedCount: uint64(w.Skipped),
 			RocksdbBlockCacheHitCount: uint64(w.CachedBlocks), RocksdbBlockReadCount: uint64(w.Blocks),
 			RocksdbBlockReadByte: uint64(w.BlockBytes), RocksdbBlockReadNanos: uint64(w.BlockRead),

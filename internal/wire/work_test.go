@@ -16,7 +16,7 @@ func TestWorkIsReadFromExecutionDetails(t *testing.T) {
 			ProcessedVersions: 1, TotalVersions: 2, RocksdbKeySkippedCount: 3, RocksdbDeleteSkippedCount: 4,
 			RocksdbBlockCacheHitCount: 5, RocksdbBlockReadCount: 6, RocksdbBlockReadByte: 7, RocksdbBlockReadNanos: 8,
 			GetSnapshotNanos: 9, ReadIndexProposeWaitNanos: 4, ReadIndexConfirmWaitNanos: 6, ReadPoolScheduleWaitNanos: 11,
-			IaRemoteReadSegmentNanos: 99,
+			IaRemoteReadSegmentNanos: 99, ProcessedVersionsSize: 18,
 		},
 		TimeDetailV2: &kvrpcpb.TimeDetailV2{ProcessSuspendWallTimeNs: 12},
 		WriteDetail: &kvrpcpb.WriteDetail{

@@ -219,6 +219,17 @@ func TestCostHasTheWorkOfReads(t *testing.T) {
 	require.Zero(t, cost.Phases)
 }
 
+func TestCostHasTheBytesOfTheKeysRead(t *testing.T) {
+	c := newClusterWith(t, sim.Config{StoreTimes: true}, "m")
+	c.put("a=1", "b=22", "x=333")
+	var cost app.Cost
+	snapshot := c.db.SnapshotAt(c.now(), app.ReportCost(&cost))
+	c.must(func(ctx context.Context) error {
+		return errors.Join(errorOf(snapshot.Get(ctx, b("a"))), errorOf(snapshot.BatchGet(ctx, keyList("b", "c", "x"))))
+	})
+	require.EqualValues(t, len("a1b22x333"), cost.Work.KeyBytes)
+}
+
 func TestScopedHookSeesEveryKindOfCall(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "m")

@@ -11,7 +11,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// A store reports a missing protocol version as ServerIsBusy, but no retry can succeed.
+// No retry can succeed at a store that does not admit the client's protocol version.
 func TestRejectedProtocolVersionIsUnsupported(t *testing.T) {
 	for verb, call := range map[ports.Verb]func(context.Context, *app.Client) error{
 		ports.VerbGet:      func(ctx context.Context, db *app.Client) error { return errorOf(db.Get(ctx, b("k"))) },
@@ -25,7 +25,7 @@ func TestRejectedProtocolVersionIsUnsupported(t *testing.T) {
 	} {
 		c := newCluster(t)
 		intercept(c.w, "client", verb, func(x *sim.Exchange) {
-			x.AnswerRegionError(ports.RegionFault{Kind: ports.FaultServerIsBusy, Text: "txn_protocol_incompatible: details"})
+			x.AnswerRegionError(ports.RegionFault{Kind: ports.FaultIncompatibleRequest})
 		})
 		var err error
 		c.do(func(ctx context.Context) { err = call(ctx, c.db) })
@@ -34,5 +34,38 @@ func TestRejectedProtocolVersionIsUnsupported(t *testing.T) {
 		require.False(t, app.Retryable(err), verb)
 		require.Equal(t, app.NotApplied, app.OutcomeOf(err), verb)
 		require.Equal(t, 1, c.seen.count(verb), verb)
+	}
+}
+
+// The rejected attempt has no effect, but an earlier one whose response was lost may have committed the transaction.
+func TestRejectedProtocolVersionKeepsAnUnknownOutcome(t *testing.T) {
+	for name, x := range map[string]struct {
+		verb   ports.Verb
+		bounds []string
+		opts   []app.TxnOption
+	}{
+		"one phase":    {ports.VerbPrewrite, nil, nil},
+		"async commit": {ports.VerbPrewrite, []string{"m"}, nil},
+		"two phases":   {ports.VerbCommit, nil, []app.TxnOption{app.TwoPhaseOnly()}},
+	} {
+		c, requests := newCluster(t, x.bounds...), 0
+		db, _ := c.client("writer", app.FastCommits())
+		intercept(c.w, "writer", x.verb, func(x *sim.Exchange) {
+			if p, ok := x.Request.(*ports.PrewriteRequest); ok && string(p.Mutations[0].Key) == "z" {
+				return
+			}
+			if requests++; requests == 1 {
+				x.OnReply(func(ports.Reply) { x.Fail(ports.CauseConnection) })
+				return
+			}
+			x.AnswerRegionError(ports.RegionFault{Kind: ports.FaultIncompatibleRequest})
+		})
+		var err error
+		c.do(func(ctx context.Context) {
+			err = db.Update(ctx, func(_ context.Context, tx *app.Txn) error { return putPairs(tx, "a=1", "z=1") }, x.opts...)
+		})
+		require.Greater(t, requests, 1, name)
+		require.NotEqual(t, app.NotApplied, app.OutcomeOf(err), name)
+		require.Equal(t, "a=1 z=1", c.get("a", "z"), name)
 	}
 }

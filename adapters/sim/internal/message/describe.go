@@ -26,6 +26,9 @@ func Describe(to ports.StoreID, hdr *ports.Header, req ports.Request) string {
 		return fmt.Sprintf("%s start %s primary %q keys%s", head, FormatTS(r.StartTS), r.Primary,
 			describeMutations(r.Mutations))
 	case *ports.PessimisticLockRequest:
+		if r.Upgrade {
+			head += " upgrade"
+		}
 		return fmt.Sprintf("%s start %s for update %s primary %q keys%s", head, FormatTS(r.StartTS),
 			FormatTS(r.ForUpdateTS), r.Primary, describeMutations(r.Mutations))
 	case *ports.CommitRequest:
@@ -170,6 +173,8 @@ var keyErrorNames = [...]string{
 	ports.KeyCommitTSExpired: "commit ts expired", ports.KeyTxnNotFound: "txn not found",
 	ports.KeyCommitTSTooLarge: "commit ts too large", ports.KeyAssertionFailed: "assertion failed",
 	ports.KeyPrimaryMismatch: "primary mismatch", ports.KeyTxnLockNotFound: "txn lock not found",
+	ports.KeyUpgradeInFlight: "upgrade in flight", ports.KeySecondUpgrader: "second upgrader",
+	ports.KeySharedLockLost: "shared lock lost",
 }
 
 var regionErrorNames = [ports.FaultKinds]string{
@@ -177,6 +182,7 @@ var regionErrorNames = [ports.FaultKinds]string{
 	"StoreNotMatch", "RaftEntryTooLarge", "MaxTimestampNotSynced", "ReadIndexNotReady", "ProposalInMergingMode",
 	"DataIsNotReady", "RegionNotInitialized", "DiskFull", "RecoveryInProgress", "FlashbackInProgress",
 	"FlashbackNotPrepared", "IsWitness", "MismatchPeerID", "BucketVersionNotMatch", "UndeterminedResult",
+	"IncompatibleRequest",
 }
 
 // describeFields formats the non-zero fields of a struct by reflection.
