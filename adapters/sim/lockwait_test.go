@@ -158,7 +158,7 @@ func TestWaitEndsAtTimeout(t *testing.T) {
 // The first waiter is woken at once. The other waiters that were queued at the release are woken after a delay, and
 // their errors name the holder that released the key.
 func TestRemainingWaitersWakeAfterDelay(t *testing.T) {
-	s := newHarness(t, Config{Chooser: Boring{}})
+	s := newHarness(t, Config{Chooser: Boring{}, TiKV85: true})
 	s.mustLock(lockOf(10, "k"))
 	gens := s.sendWaiters(lockOf(30, "k"), lockOf(20, "k"), lockOf(40, "k"))
 	s.release(10, "k")
@@ -174,8 +174,8 @@ func TestRemainingWaitersWakeAfterDelay(t *testing.T) {
 	s.release(20, "k")
 	require.EqualValues(t, 20, s.lockError(late[0]).ConflictTS)
 	s.requireNoWaits()
-	// The waiters now name the second holder, but the detector was not updated. The detector's edges to the first holder
-	// stay until they expire (waiter_manager.rs: handle_update_wait_for, handle_remove_lock_wait).
+	// The waiters now name the second holder, but the detector was not updated. In TiKV 8.5, its edges to the first
+	// holder stay until they expire (waiter_manager.rs: handle_update_wait_for, handle_remove_lock_wait).
 	require.Equal(t, []ports.WaitFor{waitFor(30, 10, "k"), waitFor(40, 10, "k")}, s.w.server.Waits.Detector.Waits())
 }
 
@@ -354,9 +354,10 @@ func TestStaleReleaseResumesNoWaiter(t *testing.T) {
 	s.requireNoWaits()
 }
 
-// Consecutive requests for a shared lock are woken together.
+// Consecutive requests for a shared lock are woken together. In TiKV 8.5 they do not wait for a writer that is
+// still queued, but for one that has met their lock.
 func TestSharedWaitersWakeTogether(t *testing.T) {
-	s := newHarness(t, Config{Chooser: Boring{}})
+	s := newHarness(t, Config{Chooser: Boring{}, TiKV85: true})
 	s.mustLock(lockOf(10, "k"))
 	gens := s.sendWaiters(asShared(lockOf(20, "k")), asShared(lockOf(30, "k")), lockOf(40, "k"))
 	s.release(10, "k")
@@ -422,9 +423,10 @@ func TestNoWaiterResumesWithoutMajority(t *testing.T) {
 	s.requireNoWaits()
 }
 
-// A store lists its waiting requests with their keys and lock holders. A wait for a shared lock has no holder.
+// A store lists its waiting requests with their keys and lock holders. In TiKV 8.5, a wait for a shared lock has no
+// holder.
 func TestLockWaitInfoListsWaiters(t *testing.T) {
-	s := newHarness(t, Config{Chooser: Boring{}})
+	s := newHarness(t, Config{Chooser: Boring{}, TiKV85: true})
 	s.mustLock(lockOf(10, "k"))
 	s.mustLock(asShared(lockOf(11, "l")))
 	s.lockError(s.send(lockOf(20, "l"))) // makes the shared lock shrink-only

@@ -20,7 +20,7 @@ func TestTiKV85DetectsNoDeadlockThroughSharedLock(t *testing.T) {
 	onBothVersions(t, func(s *harness, release bool) {
 		s.mustLock(asShared(lockOf(10, "k")))
 		s.mustLock(lockOf(30, "x"))
-		s.lockError(s.send(lockOf(30, "k"))) // makes the shared lock shrink-only
+		s.lockError(s.send(lockOf(30, "k"))) // in TiKV 8.5, only later requests wait
 		s.sendWaiters(lockOf(10, "x"))
 		want := map[bool]ports.KeyErrorKind{false: ports.KeyDeadlock, true: ports.KeyLocked}
 		require.Equal(s.t, want[release], s.lockError(s.send(lockOf(30, "k"))).Kind)

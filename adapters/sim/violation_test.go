@@ -28,6 +28,7 @@ func TestFatalRequestsAreViolations(t *testing.T) {
 			&ports.UnsafeDestroyRangeRequest{Range: ports.KeyRange{Start: b, End: a}},
 		},
 		"a one-phase commit has no mutation":   {&ports.PrewriteRequest{Primary: a, StartTS: 5, TryOnePC: true}},
+		"a lock request has no key":            {&ports.PessimisticLockRequest{Primary: a, StartTS: 5, ForUpdateTS: 5}},
 		"keys are resolved without a start_ts": {&ports.ResolveLockRequest{Keys: [][]byte{a}}},
 		"the range lacks a bound":              {&ports.UnsafeDestroyRangeRequest{Range: ports.KeyRange{Start: a}}},
 		"a timestamp is ahead of PD": {
@@ -43,7 +44,7 @@ func TestFatalRequestsAreViolations(t *testing.T) {
 		},
 	} {
 		for _, req := range list {
-			s := newHarness(t, Config{Chooser: Boring{}})
+			s := newHarness(t, Config{Chooser: Boring{}, TiKV85: true})
 			s.w.engine.PutLock(b, mvcc.Lock{Kind: ports.KindPessimisticLock, Primary: b, StartTS: 7})
 			var seen []Violation
 			s.w.OnViolation(func(v Violation) { seen = append(seen, v) })
@@ -59,24 +60,20 @@ func TestFatalRequestsAreViolations(t *testing.T) {
 	}
 }
 
-// A shared lock must not be its own primary, because rolling it back makes a real store exit.
+// A shared lock must not be its own primary, because rolling it back makes a store of TiKV 8.5 exit.
+// The store's own version decides, whatever the rest of the cluster runs.
 func TestSharedPrimaryRollbackIsViolation(t *testing.T) {
 	k := []byte("k")
 	for _, rollback := range []ports.Request{
 		&ports.BatchRollbackRequest{Keys: [][]byte{k}, StartTS: 5}, &ports.ResolveLockRequest{Keys: [][]byte{k}, StartTS: 5},
 		&ports.ResolveLockRequest{StartTS: 5}, &ports.ResolveLockRequest{Txns: []ports.TxnInfo{{StartTS: 5}}},
 	} {
-		s := newHarness(t, Config{Chooser: Boring{}})
-		var seen []Violation
-		s.w.OnViolation(func(v Violation) { seen = append(seen, v) })
-		s.await(s.send(&ports.PessimisticLockRequest{
-			Mutations: []ports.Mutation{{Kind: ports.KindSharedPessimisticLock, Key: k}}, Primary: k, StartTS: 5,
-			ForUpdateTS: 5, TTL: 1000, WaitTimeout: -1,
-		}))
-		require.Empty(t, seen)
-		s.await(s.send(rollback))
-		require.Len(t, seen, 1)
-		require.Equal(t, "a shared lock is its own primary", seen[0].Reason)
+		for version, want := range map[string][]string{"8.5.8": {"a shared lock is its own primary"}, "": nil} {
+			s := newHarness(t, Config{Chooser: Boring{}, Stores: 1})
+			s.w.SetStoreVersion(1, version)
+			require.Empty(t, violationsOf(s, asShared(lockOf(5, "k"))))
+			require.Equal(t, want, violationsOf(s, rollback))
+		}
 	}
 }
 
@@ -101,9 +98,10 @@ func TestEndingTwoSharedLocksInOneWriteIsViolation(t *testing.T) {
 		&ports.PrepareFlashbackToVersionRequest{StartTS: 9, Version: 1},
 		&ports.ResolveLockRequest{Txns: []ports.TxnInfo{{StartTS: 5}, {StartTS: 6}}},
 	} {
-		require.Empty(t, violationsOf(newHarness(t, Config{Chooser: Boring{}}), share(5), end))
+		require.Empty(t, violationsOf(newHarness(t, Config{Chooser: Boring{}, TiKV85: true}), share(5), end))
 		require.Equal(t, []string{"a key is there twice"},
-			violationsOf(newHarness(t, Config{Chooser: Boring{}}), share(5), share(6), end))
+			violationsOf(newHarness(t, Config{Chooser: Boring{}, TiKV85: true}), share(5), share(6), end))
+		require.Empty(t, violationsOf(newHarness(t, Config{Chooser: Boring{}}), share(5), share(6), end), "on master")
 	}
 }
 
@@ -141,18 +139,21 @@ func TestRequestsInAFatalOrderAreViolations(t *testing.T) {
 	}
 }
 
-// A primary key's rollback only marks the record that was committed at its start_ts, which safe-ts does not notice.
+// A primary key's rollback only marks the record that was committed at its start_ts, which the safe-ts of TiKV 8.5 does
+// not notice.
 func TestSafeTSTracksALockWhoseRollbackOverlapsACommit(t *testing.T) {
-	s, keys := newHarness(t, Config{Chooser: Boring{}}), [][]byte{[]byte("a")}
+	keys := [][]byte{[]byte("a")}
 	prewrite := func(start ports.Timestamp) ports.Request {
 		return &ports.PrewriteRequest{Mutations: []ports.Mutation{{Key: keys[0]}}, Primary: keys[0], StartTS: start}
 	}
-	require.Empty(t, violationsOf(s, prewrite(5), &ports.CommitRequest{Keys: keys, StartTS: 5, CommitTS: 6},
-		prewrite(6), &ports.BatchRollbackRequest{Keys: keys, StartTS: 6}))
-	require.Nil(t, s.w.Lock(keys[0]))
-	require.EqualValues(t, 6, s.w.engine.Oldest(mvcc.Extent{}, nil))
-	require.Empty(t, violationsOf(s, prewrite(7), &ports.CommitRequest{Keys: keys, StartTS: 7, CommitTS: 8}))
-	require.Equal(t, ports.MaxTimestamp, s.w.engine.Oldest(mvcc.Extent{}, nil))
+	onBothVersions(t, func(s *harness, release bool) {
+		require.Empty(s.t, violationsOf(s, prewrite(5), &ports.CommitRequest{Keys: keys, StartTS: 5, CommitTS: 6},
+			prewrite(6), &ports.BatchRollbackRequest{Keys: keys, StartTS: 6}))
+		require.Nil(s.t, s.w.Lock(keys[0]))
+		require.Equal(s.t, release, s.w.engine.Oldest(mvcc.Extent{}, nil) == 6)
+		require.Empty(s.t, violationsOf(s, prewrite(7), &ports.CommitRequest{Keys: keys, StartTS: 7, CommitTS: 8}))
+		require.Equal(s.t, ports.MaxTimestamp, s.w.engine.Oldest(mvcc.Extent{}, nil))
+	})
 }
 
 // A world that runs in real time does not panic on a violation.
@@ -166,7 +167,7 @@ func TestViolationsPassInRealTime(t *testing.T) {
 
 // A world without a violation handler panics on the first violation.
 func TestViolationsPanic(t *testing.T) {
-	s, a := newHarness(t, Config{Chooser: Boring{}}), []byte("a")
+	s, a := newHarness(t, Config{Chooser: Boring{}, TiKV85: true}), []byte("a")
 	require.PanicsWithValue(t, "sim: client c has sent a request that ends the process of a TiKV: a key is there twice: "+
 		`s1 Prewrite r4.1 start 0.5 primary "a" keys "a" "a"`, func() {
 		s.await(s.send(&ports.PrewriteRequest{Mutations: []ports.Mutation{{Key: a}, {Key: a}}, Primary: a, StartTS: 5}))

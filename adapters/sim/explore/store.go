@@ -203,6 +203,7 @@ func (x *Explorer) perform(done *execution, e *engine, r *request, extent mvcc.E
 		}
 	}()
 	at := execEnv{data: e.data.Clone(), extent: extent, header: &r.header, maxTS: maxTS}
+	at.data.OnCrash(func(reason string) { panic(reason) })
 	if x.config.Budget[Forget] > 0 {
 		at.keep = mvcc.KeepInMemory
 	}

@@ -17,8 +17,8 @@ func (b *batch) assert(holds bool, reason string) {
 const smallBatch = 32
 
 // repeatsKey reports whether the batch has two write records of one key, or stores a key's lock after another change of
-// that lock. TiKV's resolved-ts component asserts that neither happens (components/resolved_ts/src/cmd.rs:
-// group_row_changes).
+// that lock. The resolved-ts component of TiKV 8.5 asserts that neither happens
+// (components/resolved_ts/src/cmd.rs: group_row_changes).
 func (b *batch) repeatsKey() bool {
 	if len(b.changes) <= smallBatch {
 		for i := 1; i < len(b.changes); i++ {

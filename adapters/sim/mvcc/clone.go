@@ -12,6 +12,7 @@ func (e *Engine) Clone() *Engine {
 	c := &Engine{
 		TiKV85: e.TiKV85, hadMemoryLocks: e.hadMemoryLocks, keys: e.keys.clone(), supersededAt: slices.Clip(e.supersededAt),
 		intactFrom: e.intactFrom, LongValuesInRawScans: e.LongValuesInRawScans, tombstones: e.tombstones.clone(),
+		SharedHolderLimit: e.SharedHolderLimit,
 	}
 	for i := range e.raw {
 		c.raw[i] = e.raw[i].clone()

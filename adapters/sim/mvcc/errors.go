@@ -86,3 +86,14 @@ func keyTooLarge(mutations []ports.Mutation) *ports.KeyError {
 	}
 	return nil
 }
+
+// otherError returns an abort in the Rust debug format of an MVCC error without a kind of its own. source is the file
+// and line that raise it.
+func otherError(source, text string) *ports.KeyError {
+	return abort(`Error(Txn(Error(Mvcc(Error(Other("[%s]: %s"))))))`, source, text)
+}
+
+// SharedLockLost returns the error of an upgrade whose transaction does not hold the key's shared lock.
+func SharedLockLost(key []byte, start ports.Timestamp) *ports.KeyError {
+	return &ports.KeyError{Kind: ports.KeySharedLockLost, Key: key, StartTS: start}
+}

@@ -21,7 +21,14 @@ func (e *Engine) PrepareFlashback(q *ports.PrepareFlashbackToVersionRequest, x E
 			rollbackLock(b, at, l)
 		}
 		for i := range l.Shared() {
-			rollbackLock(b, at, &l.Shared()[i])
+			// Master only removes a pessimistic member whose transaction has committed the key (check_txn_status.rs:
+			// rollback_shared_member_record).
+			member := &l.Shared()[i]
+			if record := at.value.commitRecord(member.StartTS); !e.TiKV85 && member.pessimistic() && record.committed() {
+				b.unlock(at, member.StartTS, 0)
+				continue
+			}
+			rollbackLock(b, at, member)
 		}
 	})
 	e.apply(b)

@@ -221,7 +221,9 @@ func TestSharedLockIsReleasedByLastHolder(t *testing.T) {
 	share(10)
 	require.Len(t, e.Acquired(), 1)
 	share(12)
-	require.Empty(t, e.Acquired(), "the key was locked already")
+	require.Len(t, e.Acquired(), 1, "the waiters learn of a new holder")
+	share(12)
+	require.Empty(t, e.Acquired())
 	roll := func(start ports.Timestamp) []Release {
 		e.BatchRollback(&ports.BatchRollbackRequest{Keys: [][]byte{[]byte("k")}, StartTS: start},
 			&ports.BatchRollbackReply{})

@@ -18,6 +18,7 @@ type lockModel struct {
 	// held holds the locks by key and start_ts. closed marks the keys whose shared lock is shrink-only.
 	held   map[string]map[ports.Timestamp]*modelLock
 	closed map[string]bool
+	tikv85 bool
 }
 
 type modelLock struct {
@@ -64,6 +65,15 @@ func (m *lockModel) lock(key string, start, forUpdate ports.Timestamp, shared bo
 	own := m.held[key][start]
 	switch {
 	case len(holders) == 0:
+	case !m.tikv85 && own != nil && (!own.pessimistic || own.shared && !shared):
+		return "abort"
+	case !m.tikv85 && own != nil && shared && !own.shared && forUpdate < own.forUpdate && m.commitAfter(key, forUpdate):
+		return "conflict"
+	case !m.tikv85 && own != nil:
+		own.forUpdate = max(own.forUpdate, forUpdate)
+		return "ok"
+	case holders[0].shared != shared && !m.tikv85:
+		return "waits"
 	case holders[0].shared != shared:
 		if shared || m.closed[key] {
 			return "waits"
@@ -89,6 +99,24 @@ func (m *lockModel) lock(key string, start, forUpdate ports.Timestamp, shared bo
 	return m.hold(key, &modelLock{start: start, forUpdate: forUpdate, shared: shared, pessimistic: true})
 }
 
+func (m *lockModel) commitAfter(key string, ts ports.Timestamp) bool {
+	return slices.ContainsFunc(m.records(key), func(r *txnKeyState) bool { return r.commit > ts })
+}
+
+// upgrade is lock for an upgrade on master.
+func (m *lockModel) upgrade(key string, start, forUpdate ports.Timestamp) string {
+	switch own := m.held[key][start]; {
+	case own == nil || !own.pessimistic || forUpdate < own.forUpdate || !own.shared && forUpdate != own.forUpdate:
+		return "lost"
+	case len(m.held[key]) > 1:
+		return "waits"
+	default:
+		own.shared = false
+		own.forUpdate = forUpdate
+		return "ok"
+	}
+}
+
 func (m *lockModel) write(key string, start, forUpdate ports.Timestamp, kind ports.LockKind, value string) string {
 	holders := m.holders(key)
 	own := m.held[key][start]
@@ -101,11 +129,9 @@ func (m *lockModel) write(key string, start, forUpdate ports.Timestamp, kind por
 		return "abort"
 	case len(holders) == 0:
 		return m.hold(key, &modelLock{start: start, forUpdate: forUpdate, kind: kind, value: value})
-	case shared && !holders[0].shared:
+	case m.tikv85 && (shared && !holders[0].shared || !shared && holders[0].shared && own == nil):
 		return "locked"
-	case !shared && holders[0].shared && own == nil:
-		return "locked"
-	case own == nil || own.shared != shared:
+	case own == nil || own.shared && !shared || shared && !own.pessimistic && own.kind != ports.KindLock:
 		return "abort"
 	case own.pessimistic:
 		own.pessimistic, own.forUpdate, own.kind, own.value = false, max(own.forUpdate, forUpdate), kind, value
@@ -168,6 +194,7 @@ func (w *lockComparison) draw(t *rapid.T) (l lockParams, committed bool) {
 func (w *lockComparison) lock(t *rapid.T) {
 	l, committed := w.draw(t)
 	shared := rapid.Bool().Draw(t, "shared")
+	upgrade := !shared && rapid.Bool().Draw(t, "upgrade")
 	if committed {
 		return
 	}
@@ -177,7 +204,7 @@ func (w *lockComparison) lock(t *rapid.T) {
 	}
 	req := &lockRequest{
 		Mutations: []ports.Mutation{{Kind: kind, Key: []byte(l.key)}}, Primary: []byte("p"), StartTS: l.start,
-		ForUpdateTS: l.forUpdate,
+		ForUpdateTS: l.forUpdate, Upgrade: upgrade,
 	}
 	var reply ports.PessimisticLockReply
 	waits := w.engine.PessimisticLock(req, &reply)
@@ -185,10 +212,15 @@ func (w *lockComparison) lock(t *rapid.T) {
 	if len(reply.Errors) > 0 {
 		got = map[ports.KeyErrorKind]string{
 			ports.KeyLocked: "closes", ports.KeyWriteConflict: "conflict", ports.KeyAbort: "abort",
+			ports.KeySharedLockLost: "lost",
 		}[reply.Errors[0].Kind]
 	}
 	if waits {
 		got = "waits"
+	}
+	if upgrade && !w.model.tikv85 {
+		require.Equal(t, w.model.upgrade(l.key, l.start, l.forUpdate), got)
+		return
 	}
 	require.Equal(t, w.model.lock(l.key, l.start, l.forUpdate, shared), got)
 }
@@ -262,12 +294,12 @@ func (w *lockComparison) release(t *rapid.T) {
 	}
 }
 
-// checkStatus sends CheckTxnStatus and TxnHeartBeat to a key with a shared lock. Both must fail, because such a key is
-// never a primary.
+// checkStatus sends CheckTxnStatus and TxnHeartBeat to a key with a shared lock. On TiKV 8.5 both must fail, because
+// such a key is never a primary.
 func (w *lockComparison) checkStatus(t *rapid.T) {
 	l, _ := w.draw(t)
 	holders := w.model.holders(l.key)
-	if len(holders) == 0 || !holders[0].shared {
+	if len(holders) == 0 || !holders[0].shared || !w.model.tikv85 {
 		return
 	}
 	before := w.engine.AppendState(nil)
@@ -351,6 +383,8 @@ func TestLocksAgainstModel(t *testing.T) {
 			held:   map[string]map[ports.Timestamp]*modelLock{},
 			closed: map[string]bool{},
 		}}
+		w.model.tikv85 = rapid.Bool().Draw(t, "8.5")
+		w.engine.TiKV85 = w.model.tikv85
 		t.Repeat(map[string]func(*rapid.T){
 			"lock": w.lock, "lock more": w.lock, "prewrite": w.prewrite, "commit": w.commit, "rollback": w.rollback,
 			"release": w.release, "ask": w.checkStatus, "": w.checkState,

@@ -328,6 +328,9 @@ func formatResolveError(t *rapid.T, e *ports.KeyError) string {
 		return "ok"
 	case e.Kind == ports.KeyTxnLockNotFound:
 		return "no lock " + string(e.Key)
+	case e.Kind == ports.KeyRetryable: // TiKV 8.5
+		key, _ := e.MissingLock()
+		return "no lock " + string(key)
 	case e.Kind == ports.KeyCommitTSExpired:
 		return "too early " + string(e.Key)
 	case e.Kind == ports.KeyAbort && strings.Contains(e.Text, "Committed"):

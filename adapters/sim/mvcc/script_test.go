@@ -31,6 +31,12 @@ type script struct {
 func (s *script) run(_ *testing.T, d *datadriven.TestData) string {
 	s.d = d
 	switch d.Cmd {
+	case "tikv85":
+		s.e.TiKV85 = true
+		return "ok"
+	case "limit-holders":
+		s.e.SharedHolderLimit = int(s.number("to"))
+		return "ok"
 	case "prewrite":
 		return s.prewrite()
 	case "lock":
@@ -189,6 +195,7 @@ func (s *script) lock() string {
 		Primary: s.key("primary"), StartTS: s.ts("start"), TTL: uint64(s.number("ttl")), ForUpdateTS: s.ts("for-update"),
 		ReturnValues: s.d.HasArg("values"), CheckExistence: s.d.HasArg("existence"),
 		LockOnlyIfExists: s.d.HasArg("if-exists"), ForceLock: s.d.HasArg("force"), MinCommitTS: s.ts("min"),
+		Upgrade: s.d.HasArg("upgrade"),
 	}
 	kind := ports.KindPessimisticLock
 	if s.d.HasArg("shared") {
@@ -439,8 +446,9 @@ func formatResult(text string, e *ports.KeyError) string {
 			formatTS(e.ConflictTS), reasons[e.Reason])
 	case ports.KeyAlreadyExists:
 		return fmt.Sprintf("%s exists", e.Key)
-	case ports.KeyTxnLockNotFound:
-		return fmt.Sprintf("lock not found on %s", e.Key)
+	case ports.KeyTxnLockNotFound, ports.KeyRetryable:
+		key, _ := e.MissingLock()
+		return fmt.Sprintf("lock not found on %s", key)
 	case ports.KeyTxnNotFound:
 		return fmt.Sprintf("transaction %s not found on %s", formatTS(e.StartTS), e.Primary)
 	case ports.KeyCommitTSExpired:
@@ -448,6 +456,8 @@ func formatResult(text string, e *ports.KeyError) string {
 			formatTS(e.MinCommitTS))
 	case ports.KeyPrimaryMismatch:
 		return fmt.Sprintf("%s is not the primary, %s is", e.Lock.Key, e.Lock.Primary)
+	case ports.KeySharedLockLost:
+		return fmt.Sprintf("%s has lost its shared lock on %s", formatTS(e.StartTS), e.Key)
 	case ports.KeyAbort:
 		return "abort: " + e.Text
 	default:

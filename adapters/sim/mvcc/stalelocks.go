@@ -7,8 +7,9 @@ import (
 )
 
 // staleLock is a Put or Delete lock that no longer exists, but that the leader's resolved-ts component still tracks. It
-// holds back the region's safe-ts. The component misses two kinds of removal (components/resolved_ts/src/cmd.rs): a
-// range deletion (group_row_changes), and a rollback that only marks another transaction's write record (decode_write).
+// holds back the region's safe-ts. The component misses a range deletion (components/resolved_ts/src/cmd.rs:
+// group_row_changes). In TiKV 8.5 it also misses a rollback that only marks another transaction's write record
+// (decode_write).
 type staleLock struct {
 	key     []byte
 	startTS ports.Timestamp
@@ -39,6 +40,7 @@ func (e *Engine) trackStaleLocks(b *batch) {
 	for i := range b.changes {
 		c, ends := &b.changes[i], false
 		switch {
+		case c.kind == putWrite && c.write.hasGCFence && !e.TiKV85: // the removal of the lock decides
 		case c.kind == putWrite && c.write.hasGCFence:
 			written = c.entry
 			if txnLock(c.entry, c.write.CommitTS) != nil {

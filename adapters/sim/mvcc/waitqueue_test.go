@@ -71,15 +71,18 @@ func TestAlarmSkipsLaterWaiters(t *testing.T) {
 	require.Equal(t, 2, q.Len())
 }
 
-// An alarm stops at a waiter that arrived after the release, even if the waiters behind it arrived earlier.
-func TestAlarmStopsAtLaterWaiter(t *testing.T) {
-	q := &testQueue{now: 1}
-	q.push(20, 30)
-	require.Equal(t, startTimestamps{20}, q.release(10))
-	q.push(25)
-	woken, _ := q.ring()
-	require.Empty(t, woken)
-	require.Equal(t, startTimestamps{25, 30}, startTimestampsOf(q.At([]byte("k"))))
+// In TiKV 8.5 an alarm stops at a waiter that arrived after the release. Master wakes the earlier arrivals behind it.
+func TestAlarmAndLaterWaiterInFront(t *testing.T) {
+	for tikv85, want := range map[bool]startTimestamps{true: nil, false: {30}} {
+		q := &testQueue{now: 1}
+		q.TiKV85 = tikv85
+		q.push(20, 30)
+		require.Equal(t, startTimestamps{20}, q.release(10))
+		q.push(25)
+		woken, _ := q.ring()
+		require.Equal(t, want, woken)
+		require.Equal(t, 2-len(want), q.Len())
+	}
 }
 
 // Every release postpones the alarm, and the alarm reports the latest release.
@@ -155,6 +158,7 @@ type queueModel struct {
 	early   map[uint64]bool
 	due     ports.Instant
 	armed   bool
+	tikv85  bool
 }
 
 func (l *queueModel) first() Waiter {
@@ -194,8 +198,14 @@ func (l *queueModel) release(now ports.Instant) (tokens []uint64) {
 
 func (l *queueModel) ring() (tokens []uint64) {
 	l.armed = false
-	for len(l.waiters) > 0 && l.early[l.first().Token] {
+	var later []Waiter
+	defer func() { l.waiters = append(l.waiters, later...) }()
+	for len(l.waiters) > 0 && (l.early[l.first().Token] || !l.tikv85) {
 		w := l.pop()
+		if !l.early[w.Token] {
+			later = append(later, w)
+			continue
+		}
 		tokens = append(tokens, w.Token)
 		if w.Resumable {
 			break
@@ -214,8 +224,8 @@ func tokensOf(list []Waiter) []uint64 {
 
 func TestWaitQueuesAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		var q WaitQueues
-		l := &queueModel{early: map[uint64]bool{}}
+		q := WaitQueues{TiKV85: rapid.Bool().Draw(t, "8.5")}
+		l := &queueModel{early: map[uint64]bool{}, tikv85: q.TiKV85}
 		var alarms []Alarm
 		now, token := ports.Instant(1), uint64(0)
 		key := []byte("k")

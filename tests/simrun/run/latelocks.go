@@ -83,8 +83,7 @@ func (l lateLocks) onRollback(q *ports.BatchRollbackRequest, engine *mvcc.Engine
 		return w.CommitTS == q.StartTS && w.StartTS != q.StartTS && !w.OverlappedRollback
 	}
 	for _, k := range q.Keys {
-		lock := engine.Lock(k)
-		if (lock == nil || lock.StartTS != q.StartTS) && slices.ContainsFunc(engine.Writes(k), displacesRecord) {
+		if engine.Lock(k).Of(q.StartTS) == nil && slices.ContainsFunc(engine.Writes(k), displacesRecord) {
 			l[lockID{q.StartTS, string(k)}] = rollbackUnrecorded
 		}
 	}

@@ -1,8 +1,8 @@
 package execute
 
-// This file lists the assertions of TiKV 8.5.7 whose conditions depend on a request's keys, bounds, timestamps or
+// This file lists the assertions of TiKV 8.5 whose conditions depend on a request's keys, bounds, timestamps or
 // order. Each is a [Violation], shown with the function that checks it, or has the reason why no call of the client
-// reaches it. Opaque requests carry the caller's own bytes, and are not covered.
+// reaches it. Master has them too, unless noted. Opaque requests carry the caller's own bytes, and are not covered.
 //
 // # Change feed (components/cdc/src)
 //
@@ -25,7 +25,7 @@ package execute
 //
 //   - cmd.rs: group_row_changes. A write has two records of one key, or stores a key's lock twice. Causes are a
 //     repeated key, and a flashback or a ResolveLock that ends two shared locks of one key. Violation:
-//     mvcc.batch.repeatsKey, and crashReason for a raw write to the column family "lock".
+//     mvcc.batch.repeatsKey, and crashReason for a raw write to the column family "lock". Master has dropped both.
 //   - cmd.rs: group_row_changes; endpoint.rs: track_change_log. A raw key in the column family "write" or "lock" does
 //     not decode. Violation: writesTxnFamily, with Config.StrictColumnFamilies.
 //   - cmd.rs: encode_rows. A key's changes have neither a record nor a lock. Unreachable: values alone make no row.
@@ -37,12 +37,13 @@ package execute
 //   - commands/check_secondary_locks.rs: check_status_from_lock. A key has a record of a transaction, and also its
 //     pessimistic lock that was not forced. Violation: mvcc.decideSecondary.
 //   - actions/check_txn_status.rs: rollback_shared_lock. A shared lock is its own primary. Violation:
-//     mvcc.rollbackLock.
+//     mvcc.rollbackLock. Master supports such a primary.
 //   - actions/flashback_to_version.rs: flashback_to_version_read_write. A key has changed after the flashback's
 //     commit_ts. Violation: mvcc.Engine.restore.
 //   - txn_status_cache.rs: upsert. A transaction commits below the min_commit_ts that it has broadcast.
 //     Violation: Server.cacheStatus.
 //   - commands/prewrite.rs: one_pc_commit. A one-phase commit has no mutation. Violation: crashReason.
+//   - commands/acquire_pessimistic_lock.rs. A lock request has no key. Violation: crashReason.
 //   - commands/mod.rs: From<ResolveLockRequest>. The request has keys but no start_ts. Violation: crashReason.
 //   - commands/mod.rs: From<PessimisticLockRequest>; txn_types/src/types.rs: From<Mutation>. A mutation's type does not
 //     fit the command. Violation for shared locks before 8.5.6: Server.checkVersion. Otherwise unreachable: the caller
