@@ -19,7 +19,10 @@ import (
 
 // region is a region as PD's HTTP API reports it.
 type region struct {
-	ID     uint64 `json:"id"`
+	ID uint64 `json:"id"`
+	// Start and End are the bounds in hexadecimal.
+	Start  string `json:"start_key"`
+	End    string `json:"end_key"`
 	Leader peer   `json:"leader"`
 	Peers  []peer `json:"peers"`
 	Down   []any  `json:"down_peers"`

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -153,6 +154,12 @@ func (c *gcTest) failOver(ctx context.Context) (*rig.Program, error) {
 		return nil, err
 	}
 	defer victim.Kill()
+	// The process prints nothing more before the end of its round, unless it fails or exits.
+	failed := make(chan error, 1)
+	go func() {
+		line, err := victim.Line()
+		failed <- cmp.Or(err, fmt.Errorf("tikvx gc: %s", line))
+	}()
 	for {
 		state, err := c.client.Admin().GCState(ctx)
 		switch {
@@ -163,8 +170,10 @@ func (c *gcTest) failOver(ctx context.Context) (*rig.Program, error) {
 		case state.TxnSafePoint >= c.history.second:
 			return c.startCollector(ctx)
 		}
-		if err := sleep(ctx, 50*time.Millisecond); err != nil {
+		select {
+		case err := <-failed:
 			return nil, err
+		case <-time.After(50 * time.Millisecond): // if ctx ends, the process is killed
 		}
 	}
 }
