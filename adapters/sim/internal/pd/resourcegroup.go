@@ -15,10 +15,11 @@ type QuotaRule uint8
 const (
 	// QuotaEven is a simplification: the clients share one bucket, and borrow from it in equal parts.
 	QuotaEven QuotaRule = iota
-	// QuotaByRequests is the rule of PD 8.5: a client that has requested more tokens than others gets a smaller share.
+	// QuotaByRequests is the rule of PD up to 8.5.7: a client that has requested more tokens than others gets a smaller
+	// share.
 	QuotaByRequests
-	// QuotaByDemand is the rule of PD's master branch: each client gets its recent demand, up to an equal share. Clients
-	// with higher demand get the rest.
+	// QuotaByDemand is the rule of PD 8.5.8 and of its master branch: each client gets its recent demand, up to an equal
+	// share. Clients with higher demand get the rest.
 	QuotaByDemand
 	QuotaRules
 )
