@@ -6,6 +6,9 @@ import "github.com/tikvx/tikvx/ports"
 // member becomes the leader. Safe points and barriers are kept. See [Config.NoGCStates].
 func (w *World) SetGCStates(present bool) { w.pd.SetGCStates(present) }
 
+// HasGCStates reports whether PD has GC states, and so follows the rules of its master branch.
+func (w *World) HasGCStates() bool { return w.pd.Implements(ports.AdminGCState) }
+
 // GCStatesWritten reports whether PD has changed a GC state. From then on no client may publish a txn safe point in
 // PD's etcd.
 func (w *World) GCStatesWritten() bool { return w.pd.Revised() }

@@ -99,11 +99,18 @@ func (k *keyspaceServer) UpdateKeyspaceState(
 
 // The methods below implement PD's HTTP API v2 (PD: server/apiv2/handlers/keyspace.go).
 
-// httpCreate creates a keyspace, which PD's gRPC service cannot.
+// httpCreate creates a keyspace, which PD's gRPC service cannot. PD's master branch creates none with keyspace-level GC
+// (PD: pkg/keyspace/gc_config.go: validateNewGCConfig).
 func (k *keyspaceServer) httpCreate(r *http.Request) (any, error) {
-	var params struct{ Name string }
+	var params struct {
+		Name   string
+		Config map[string]string
+	}
 	if err := json.NewDecoder(r.Body).Decode(&params); err != nil {
 		return nil, badRequest("[PD:gin:ErrBindJSON]bind JSON error")
+	}
+	if mode, ok := params.Config["gc_management_type"]; ok && mode != "unified" && k.pd.isMaster() {
+		return nil, badRequest("[PD:keyspace:ErrKeyspaceGCModeMismatch]a new keyspace must have unified GC")
 	}
 	return k.loadJSON(r.Context(), ports.AdminRequest{Kind: ports.AdminCreateKeyspace, Name: params.Name})
 }
