@@ -157,7 +157,8 @@ func UpTo(safePoint ports.Timestamp) GCOption {
 // longer than that of the cluster's GC preserves nothing.
 //
 // The keyspace must have keyspace-level GC (OwnGC in [Keyspace]), or the call fails with [ErrRejected]. It fails with
-// [ErrMisuse] without [WithKeyspace], and with [ErrUnsupported] on PD 8.5.
+// [ErrMisuse] without [WithKeyspace], and with [ErrUnsupported] on PD 8.5. Only next-generation builds of PD create
+// such keyspaces. A classic build creates none and converts none, but serves those that it has inherited.
 func OwnKeyspace() GCOption { return gcOption(func(s *gcSettings) { s.ownKeyspace = true }) }
 
 // Every sets the interval between rounds of [Admin.ServeGC]. The default is the keep duration, but at most ten minutes.
@@ -216,6 +217,8 @@ type GCState struct {
 	TxnSafePoint, SafePoint ports.Timestamp
 	// Barriers hold back both safe points. An expired barrier has a TTL of 0.
 	Barriers []Barrier
+	// Global repeats the global barriers ([Admin.StartGlobalBarrier]), which are the last ones in Barriers.
+	Global []Barrier
 }
 
 // GCState returns the cluster's safe points, and the barriers that hold them back.
@@ -252,27 +255,26 @@ func (a *Admin) SetBarrier(ctx context.Context, b Barrier) (err error) {
 	return a.setBarrier(ctx, op, ports.AdminSetBarrier, b)
 }
 
-// SetGlobalBarrier is like [Admin.SetBarrier], but the barrier also holds back every keyspace with keyspace-level GC;
-// see [OwnKeyspace]. A backup of all keyspaces needs such a barrier. Global barriers have their own names, and
-// [Admin.GCState] lists them after the other barriers. The call fails with [ErrTooOld] if the GC of any keyspace has
-// passed TS, and with [ErrUnsupported] on PD 8.5.
-func (a *Admin) SetGlobalBarrier(ctx context.Context, b Barrier) (err error) {
-	const op = "set global barrier"
-	defer a.client.observe(&ctx, &err, op, 0, nil).end(&err)
-	return a.setBarrier(ctx, op, ports.AdminSetGlobalBarrier, b)
+// checkBarrier checks the name and the TTL of a barrier.
+func checkBarrier(op, name string, ttl time.Duration) error {
+	switch {
+	case name == "":
+		return misuse(op, "name", "empty")
+	case !utf8.ValidString(name): // PD stores the name as JSON, and would list an altered name
+		return misuse(op, "name", "not UTF-8")
+	case ttl <= 0:
+		return misuse(op, "TTL", "must be positive")
+	case lifetime.Problem(ttl) != "":
+		return misuse(op, "TTL", lifetime.Problem(ttl))
+	}
+	return nil
 }
 
 func (a *Admin) setBarrier(ctx context.Context, op string, kind ports.AdminKind, b Barrier) error {
-	switch {
-	case b.Name == "":
-		return misuse(op, "name", "empty")
-	case !utf8.ValidString(b.Name): // PD stores the name as JSON, and would list an altered name
-		return misuse(op, "name", "not UTF-8")
-	case b.TTL <= 0:
-		return misuse(op, "TTL", "must be positive")
-	case lifetime.Problem(b.TTL) != "":
-		return misuse(op, "TTL", lifetime.Problem(b.TTL))
-	case !b.TS.Readable() || b.TS == ports.MaxTimestamp:
+	if err := checkBarrier(op, b.Name, b.TTL); err != nil {
+		return err
+	}
+	if !b.TS.Readable() || b.TS == ports.MaxTimestamp {
 		return misuse(op, "timestamp", invalidTimestampText)
 	}
 	_, err := a.callPD(ctx, op, ports.AdminRequest{Kind: kind, Name: b.Name, TS: b.TS, TTL: b.TTL})
@@ -284,14 +286,6 @@ func (a *Admin) DeleteBarrier(ctx context.Context, name string) (err error) {
 	const op = "delete barrier"
 	defer a.client.observe(&ctx, &err, op, 0, nil).end(&err)
 	return a.deleteBarrier(ctx, op, ports.AdminDeleteBarrier, name)
-}
-
-// DeleteGlobalBarrier removes a barrier of [Admin.SetGlobalBarrier]. It succeeds if no global barrier has this name,
-// and fails with [ErrUnsupported] on PD 8.5.
-func (a *Admin) DeleteGlobalBarrier(ctx context.Context, name string) (err error) {
-	const op = "delete global barrier"
-	defer a.client.observe(&ctx, &err, op, 0, nil).end(&err)
-	return a.deleteBarrier(ctx, op, ports.AdminDeleteGlobalBarrier, name)
 }
 
 func (a *Admin) deleteBarrier(ctx context.Context, op string, kind ports.AdminKind, name string) error {
@@ -316,7 +310,10 @@ func (a *Admin) gcState(ctx context.Context, op string) (GCState, error) {
 }
 
 func gcStateOf(s *ports.GCState) GCState {
-	return GCState{TxnSafePoint: s.TxnSafePoint, SafePoint: s.GCSafePoint, Barriers: slices.Concat(s.Barriers, s.Global)}
+	return GCState{
+		TxnSafePoint: s.TxnSafePoint, SafePoint: s.GCSafePoint, Barriers: slices.Concat(s.Barriers, s.Global),
+		Global: slices.Clone(s.Global),
+	}
 }
 
 func gcSettingsOf(opts []GCOption) gcSettings {

@@ -66,19 +66,18 @@ func (p *fakePD) SetGCBarrier(_ context.Context, req *pdpb.SetGCBarrierRequest) 
 // After an upgrade to a PD with GC states, a GC barrier below the old GC safe point is rejected.
 func TestBarrierBelowOldGCSafePointIsRejected(t *testing.T) {
 	r := newFixture(t)
-	set := func(kind ports.AdminKind, ts ports.Timestamp) ports.AdminRefusal {
+	set := func(ts ports.Timestamp) ports.AdminRefusal {
 		return r.administer(ports.AdminRequest{
-			Kind: kind, Keyspace: ports.NullKeyspace, Name: "b", TS: ts, TTL: time.Hour,
+			Kind: ports.AdminSetBarrier, Keyspace: ports.NullKeyspace, Name: "b", TS: ts, TTL: time.Hour,
 		}).Refusal
 	}
 	r.pd.do(func() { r.pd.upgraded, r.pd.safePoint = true, 100 })
-	require.Equal(t, ports.AdminAccepted, set(ports.AdminSetBarrier, 100))
-	require.Equal(t, ports.AdminRefusedBehindTxn, set(ports.AdminSetBarrier, 99))
-	require.Equal(t, ports.AdminRefusedBehindTxn, set(ports.AdminSetGlobalBarrier, 99))
+	require.Equal(t, ports.AdminAccepted, set(100))
+	require.Equal(t, ports.AdminRefusedBehindTxn, set(99))
 
 	r.pd.do(func() { r.pd.upgraded, r.pd.safePoint, r.pd.stateReads = false, 200, 0 })
-	require.Equal(t, ports.AdminRefusedBehindTxn, set(ports.AdminSetBarrier, 199))
-	require.Equal(t, ports.AdminAccepted, set(ports.AdminSetBarrier, 200))
+	require.Equal(t, ports.AdminRefusedBehindTxn, set(199))
+	require.Equal(t, ports.AdminAccepted, set(200))
 	r.pd.do(func() {
 		require.Equal(t, []uint64{100, 200}, r.pd.barriers)
 		require.Equal(t, 1, r.pd.stateReads, "PD's own comparison suffices once it has a txn safe point")

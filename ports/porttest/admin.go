@@ -38,6 +38,7 @@ var adminContract = []testCase[*AdminRig]{
 	{"a barrier is listed, replaced and deleted", checkBarrierLifecycle},
 	{"barriers that make no sense are refused", checkInvalidBarriers},
 	{"a global barrier holds in every keyspace, and is listed", checkGlobalBarrier},
+	{"a global barrier is at or above the floor", checkGlobalBarrierFloor},
 	{"keyspaces have the GC state of their own, or share one", checkKeyspaceGCStates},
 	{"keyspaces are found by name and by id", checkKeyspaceLookup},
 	{"regions are scattered", checkScatter},
@@ -203,30 +204,43 @@ func checkInvalidBarriers(t *testing.T, r *AdminRig) {
 	} {
 		r.mustReject(t, req, ports.AdminRefusedArgument)
 	}
-	r.mustReject(t, ports.AdminRequest{
-		Kind: ports.AdminSetGlobalBarrier, Name: "b", TS: 19, TTL: ports.Forever,
-	}, ports.AdminRefusedBehindTxn)
+}
+
+func setGlobalBarrier(name string, ts ports.Timestamp) ports.AdminRequest {
+	return ports.AdminRequest{Kind: ports.AdminSetGlobalBarrier, Name: name, TS: ts, TTL: ports.Forever}
 }
 
 func checkGlobalBarrier(t *testing.T, r *AdminRig) {
-	set := ports.AdminRequest{Kind: ports.AdminSetGlobalBarrier, Name: "all", TS: 30, TTL: ports.Forever}
-	expect(t, r.mustAccept(t, set).Barrier, ports.Barrier{Name: "all", TS: 30, TTL: ports.Forever})
+	all := r.mustAccept(t, setGlobalBarrier("all", 0)).Barrier
+	expect(t, all, ports.Barrier{Name: "all", TS: all.TS, TTL: ports.Forever})
 	for _, k := range []ports.KeyspaceID{ports.NullKeyspace, r.Own.ID} {
-		if a := r.mustAccept(t, advanceTxn(k, 40)); a.New != 30 || a.Blocker == "" {
+		if a := r.mustAccept(t, advanceTxn(k, all.TS+10)); a.New != all.TS || a.Blocker == "" {
 			t.Fatalf("keyspace %d is not held: %+v", k, a)
 		}
 		state := r.state(t, k)
 		expect(t, state.Barriers, nil)
-		expect(t, state.Global, []ports.Barrier{{Name: "all", TS: 30, TTL: ports.Forever}})
+		expect(t, state.Global, []ports.Barrier{all})
 	}
 	remove := ports.AdminRequest{Kind: ports.AdminDeleteGlobalBarrier, Name: "all"}
 	a := r.mustAccept(t, remove)
-	expect(t, [2]any{a.Found, a.Barrier}, [2]any{true, ports.Barrier{Name: "all", TS: 30, TTL: ports.Forever}})
+	expect(t, [2]any{a.Found, a.Barrier}, [2]any{true, all})
 	expect(t, r.mustAccept(t, remove).Found, false)
 	expect(t, r.state(t, r.Own.ID).Global, nil)
-	expect(t, r.mustAccept(t, advanceTxn(r.Own.ID, 40)).New, 40)
-	set.TS = 39
-	r.mustReject(t, set, ports.AdminRefusedBehindTxn)
+	expect(t, r.mustAccept(t, advanceTxn(r.Own.ID, all.TS+10)).New, all.TS+10)
+}
+
+func checkGlobalBarrierFloor(t *testing.T, r *AdminRig) {
+	issued := r.mustAccept(t, ports.AdminRequest{Kind: ports.AdminMinTimestamp}).New
+	if a := r.send(t, setGlobalBarrier("a", issued)); a.Refusal != ports.AdminRefusedBelowFloor || a.New <= issued {
+		t.Fatalf("PD replied %+v to a first global barrier at the issued timestamp %d", a, issued)
+	}
+	floor := r.mustAccept(t, setGlobalBarrier("a", 0)).Barrier.TS
+	expect(t, floor > issued, true)
+	r.mustAccept(t, setGlobalBarrier("a", floor))
+	r.mustAccept(t, setGlobalBarrier("b", floor+10))
+	expect(t, r.mustAccept(t, setGlobalBarrier("c", 0)).Barrier.TS, floor)
+	refusal := &ports.AdminReply{Refusal: ports.AdminRefusedBelowFloor, New: floor}
+	expect(t, r.send(t, setGlobalBarrier("d", floor-1)), refusal)
 }
 
 func checkKeyspaceGCStates(t *testing.T, r *AdminRig) {

@@ -2,6 +2,7 @@ package client_test
 
 import (
 	"context"
+	"fmt"
 	"testing"
 	"time"
 
@@ -115,25 +116,84 @@ func TestGlobalBarrierHoldsBackEveryKeyspace(t *testing.T) {
 	t.Parallel()
 	inKeyspaces(t, func(ctx context.Context, own, shared *app.Client, task *sim.Task, w *sim.World) {
 		admin := shared.Admin()
-		ts, err := admin.MinTimestamp(ctx)
+		barrier, err := admin.StartGlobalBarrier(ctx, "backup", app.Forever)
 		require.NoError(t, err)
-		barrier := app.Barrier{Name: "backup", TS: ts, TTL: app.Forever}
-		require.NoError(t, admin.SetGlobalBarrier(ctx, barrier))
 		require.NoError(t, admin.DeleteBarrier(ctx, barrier.Name), "global barriers have their own names")
 		task.Sleep(10 * time.Minute)
 		for _, scope := range []app.GCOption{nil, app.OwnKeyspace()} {
 			report, err := own.Admin().GC(ctx, 5*time.Minute, scope)
 			require.NoError(t, err)
-			require.Equal(t, ts, report.SafePoint)
+			require.Equal(t, barrier.TS, report.SafePoint)
 			require.Contains(t, report.BlockedBy, barrier.Name)
 		}
 		require.NoError(t, admin.DeleteGlobalBarrier(ctx, barrier.Name))
 		require.NoError(t, errorOf(own.Admin().GC(ctx, 5*time.Minute, app.OwnKeyspace())))
-		require.ErrorIs(t, admin.SetGlobalBarrier(ctx, barrier), app.ErrTooOld)
+		require.ErrorIs(t, admin.SetGlobalBarrier(ctx, barrier), app.ErrRejected)
 
 		w.SetGCStates(false)
+		require.ErrorIs(t, errorOf(admin.StartGlobalBarrier(ctx, "backup", time.Hour)), app.ErrUnsupported)
 		require.ErrorIs(t, admin.SetGlobalBarrier(ctx, barrier), app.ErrUnsupported)
 		require.ErrorContains(t, admin.DeleteGlobalBarrier(ctx, barrier.Name), "too old for global barriers")
+	})
+}
+
+func TestGlobalBarrierBelowTheFloorIsRefusedForGood(t *testing.T) {
+	t.Parallel()
+	runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, task *sim.Task, _ *sim.World) {
+		admin := db.Admin()
+		refusal := func(b app.Barrier) error {
+			err := admin.SetGlobalBarrier(ctx, b)
+			require.ErrorIs(t, err, app.ErrRejected)
+			require.Equal(t, app.NotApplied, app.OutcomeOf(err))
+			require.False(t, app.Retryable(err))
+			return err
+		}
+		issued, err := db.Timestamp(ctx)
+		require.NoError(t, err)
+		early := app.Barrier{Name: "early", TS: issued, TTL: time.Hour}
+		require.ErrorContains(t, refusal(early), "StartGlobalBarrier")
+
+		first, err := admin.StartGlobalBarrier(ctx, "first", time.Minute)
+		require.NoError(t, err)
+		require.ErrorContains(t, refusal(early), fmt.Sprintf("below the timestamp %d;", first.TS))
+		task.Sleep(50 * time.Second)
+		require.NoError(t, admin.SetGlobalBarrier(ctx, first), "a renewal")
+		task.Sleep(2 * time.Minute)
+		require.Error(t, refusal(first), "a renewal after the expiry")
+		require.ErrorIs(t, admin.SetGlobalBarrier(ctx, app.Barrier{Name: "unset", TTL: time.Hour}), app.ErrMisuse)
+	})
+}
+
+// PD's floor is in the future at first, and later at an old barrier. The TTL is shorter than the wait for the floor.
+func TestStartedGlobalBarrierIsReadableAndCurrent(t *testing.T) {
+	t.Parallel()
+	runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, task *sim.Task, _ *sim.World) {
+		for i, ttl := range []time.Duration{time.Second, app.Forever, time.Hour, time.Second} {
+			name := fmt.Sprint("backup ", i/2)
+			require.NoError(t, put(ctx, db, "k", fmt.Sprint(i)))
+			barrier, err := db.Admin().StartGlobalBarrier(ctx, name, ttl)
+			require.NoError(t, err)
+			require.Equal(t, fmt.Sprint(i), valueText(ctx, db.SnapshotAt(barrier.TS), "k"))
+			state, err := db.Admin().GCState(ctx)
+			require.NoError(t, err)
+			stored := state.Global[i/2]
+			require.Equal(t, app.Barrier{Name: name, TS: stored.TS, TTL: ttl}, barrier)
+			require.InDelta(t, ttl.Seconds(), stored.TTL.Seconds(), 1)
+			task.Sleep(time.Minute)
+		}
+	})
+}
+
+func TestInterruptedStartOfAGlobalBarrierHasAnUnknownOutcome(t *testing.T) {
+	t.Parallel()
+	runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, _ *sim.Task, w *sim.World) {
+		short, cancel := embed.Context(w, time.Second)
+		defer cancel()
+		_, err := db.Admin().StartGlobalBarrier(short, "backup", time.Hour)
+		require.Equal(t, app.Unknown, app.OutcomeOf(err), "%v", err)
+		state, err := db.Admin().GCState(ctx)
+		require.NoError(t, err)
+		require.Len(t, state.Global, 1)
 	})
 }
 
@@ -142,10 +202,10 @@ func TestExpiredGlobalBarrierLeavesTheBarrierWithTheSameName(t *testing.T) {
 	t.Parallel()
 	runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
 		admin := db.Admin()
-		ts, err := db.Timestamp(ctx)
+		global, err := admin.StartGlobalBarrier(ctx, "tikvx-backup", time.Minute)
 		require.NoError(t, err)
-		require.NoError(t, admin.SetBarrier(ctx, app.Barrier{Name: "tikvx-backup", TS: ts, TTL: app.Forever}))
-		require.NoError(t, admin.SetGlobalBarrier(ctx, app.Barrier{Name: "tikvx-backup", TS: ts, TTL: time.Minute}))
+		ts := global.TS
+		require.NoError(t, admin.SetBarrier(ctx, app.Barrier{Name: global.Name, TS: ts, TTL: app.Forever}))
 		task.Sleep(time.Hour)
 		// The first round fails before PD has deleted the expired barrier, so the second round sees it again.
 		heal := w.InterceptPD(func(x *sim.PDExchange) {

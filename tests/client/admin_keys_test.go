@@ -152,8 +152,13 @@ var adminMethods = map[string]struct {
 	"SetBarrier": {call: func(s *adminFixture) error {
 		return s.admin.SetBarrier(s.ctx, tikvx.Barrier{Name: "backup", TS: s.past, TTL: time.Minute})
 	}},
+	"StartGlobalBarrier": {call: func(s *adminFixture) error {
+		return errorOf(s.admin.StartGlobalBarrier(s.ctx, "backup", time.Minute))
+	}},
 	"SetGlobalBarrier": {call: func(s *adminFixture) error {
-		return s.admin.SetGlobalBarrier(s.ctx, tikvx.Barrier{Name: "backup", TS: s.past, TTL: time.Minute})
+		barrier, err := s.admin.StartGlobalBarrier(s.ctx, "backup", time.Minute)
+		s.w.NoErr(err)
+		return s.admin.SetGlobalBarrier(s.ctx, barrier)
 	}},
 	"DeleteGlobalBarrier":  {call: func(s *adminFixture) error { return s.admin.DeleteGlobalBarrier(s.ctx, "backup") }},
 	"MinTimestamp":         {call: func(s *adminFixture) error { return errorOf(s.admin.MinTimestamp(s.ctx)) }},

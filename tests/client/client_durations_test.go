@@ -82,6 +82,9 @@ func TestRetentionMustNotBeABareNumber(t *testing.T) {
 			"EstimateGarbage":  func(d time.Duration) error { return errorOf(admin.EstimateGarbage(ctx, keys, d)) },
 			"SetBarrier":       func(d time.Duration) error { return admin.SetBarrier(ctx, barrier(d)) },
 			"SetGlobalBarrier": func(d time.Duration) error { return admin.SetGlobalBarrier(ctx, barrier(d)) },
+			"StartGlobalBarrier": func(d time.Duration) error {
+				return errorOf(admin.StartGlobalBarrier(ctx, "short", d))
+			},
 			"lease": func(d time.Duration) error {
 				return errorOf(lease.Acquire(ctx, db, b("lease"), lease.TTL(d)))
 			},

@@ -2,6 +2,7 @@ package serve
 
 import (
 	"context"
+	"fmt"
 	"math"
 	"time"
 
@@ -32,6 +33,8 @@ var rejectionMessages = [...]string{
 
 	ports.AdminRefusedNoEtcd:   "etcd is not accessible",
 	ports.AdminRefusedGCStates: "GC states have been written",
+
+	ports.AdminRefusedBelowFloor: "[PD:gc:ErrGlobalGCBarrierTSUnsafe]cannot guarantee global GC protection",
 }
 
 // administer sends an admin request to the simulated PD. It reports a rejection in the response header.
@@ -52,6 +55,9 @@ func (d *pdServer) administer(
 		h.Error = &pdpb.Error{Type: pdpb.ErrorType_UNKNOWN, Message: rejectionMessages[why]}
 		if why == ports.AdminRefusedNoKeyspace {
 			h.Error.Type = pdpb.ErrorType_ENTRY_NOT_FOUND
+		}
+		if why == ports.AdminRefusedBelowFloor {
+			h.Error.Message += fmt.Sprintf(" at timestamp %d (minimum accepted timestamp %d)", req.TS, got.Admin.New)
 		}
 	}
 	return got.Admin, h, nil

@@ -118,29 +118,20 @@ func TestPDAdminRPCsValidateRequests(t *testing.T) {
 	}
 }
 
-func TestGCSeesGlobalBarriersAndTiDB(t *testing.T) {
+func TestGCStateListsGlobalBarriers(t *testing.T) {
 	c, _ := start(t, sim.Config{})
 	pd, ctx := dialPD(t, c)
 	db, err := tikvx.Open(ctx, []string{c.PD()})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, db.Close(ctx)) }()
-	now, err := db.Timestamp(ctx)
+	set, err := pd.SetGlobalGCBarrier(ctx, &pdpb.SetGlobalGCBarrierRequest{BarrierId: "all", TtlSeconds: math.MaxInt64})
 	require.NoError(t, err)
-	_, err = pd.SetGlobalGCBarrier(ctx, &pdpb.SetGlobalGCBarrierRequest{
-		BarrierId: "all", BarrierTs: uint64(now), TtlSeconds: 60,
-	})
-	require.NoError(t, err)
-	require.NoError(t, db.Admin().SetBarrier(ctx, tikvx.Barrier{Name: "one", TS: now, TTL: tikvx.Forever}))
+	global := tikvx.Barrier{Name: "all", TS: tikvx.Timestamp(set.GetNewBarrierInfo().GetBarrierTs()), TTL: tikvx.Forever}
+	own := tikvx.Barrier{Name: "one", TS: global.TS + 1, TTL: tikvx.Forever}
+	require.NoError(t, db.Admin().SetBarrier(ctx, own))
 	state, err := db.Admin().GCState(ctx)
 	require.NoError(t, err)
-	require.Len(t, state.Barriers, 2)
-	plan, err := db.Admin().GC(ctx, time.Millisecond, tikvx.DryRun())
-	require.NoError(t, err)
-	require.LessOrEqual(t, plan.SafePoint, now)
-
-	c.Do(func(w *sim.World) { w.RegisterTiDB(true) })
-	_, err = db.Admin().GC(ctx, time.Hour, tikvx.DryRun())
-	require.ErrorIs(t, err, tikvx.ErrBlocked)
+	require.Equal(t, tikvx.GCState{Barriers: []tikvx.Barrier{own, global}, Global: []tikvx.Barrier{global}}, state)
 }
 
 func TestGetOperatorReportsRunningScatter(t *testing.T) {

@@ -120,4 +120,5 @@ var refusalTexts = map[ports.AdminRefusal]string{
 	ports.AdminRefusedNoGroup:        "no such resource group",
 	ports.AdminRefusedNoEtcd:         "etcd cannot be reached",
 	ports.AdminRefusedGCStates:       "PD has GC states",
+	ports.AdminRefusedBelowFloor:     "below the floor of global barriers",
 }

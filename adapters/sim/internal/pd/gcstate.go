@@ -1,7 +1,9 @@
 package pd
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/tikvx/tikvx/ports"
 )
@@ -193,18 +195,37 @@ func (d *Driver) deleteBarrier(req *ports.AdminRequest, a *ports.AdminReply) {
 	}
 }
 
-// setGlobalBarrier sets a global GC barrier, unless the txn safe point of an enabled keyspace has passed the barrier's
-// timestamp. No name is reserved.
+// setGlobalBarrier sets a global GC barrier at or above the floor, which the timestamp 0 selects
+// (setGlobalGCBarrierImpl). No name is reserved.
 func (d *Driver) setGlobalBarrier(req *ports.AdminRequest, a *ports.AdminReply) {
+	floor := d.globalBarrierFloor()
+	chosen := *req
+	chosen.TS = cmp.Or(req.TS, floor)
 	switch {
 	case req.TTL <= 0 || req.Name == "":
 		reject(a, ports.AdminRefusedArgument)
-	case req.TS < d.maxTxnSafePoint():
-		reject(a, ports.AdminRefusedBehindTxn)
+	case chosen.TS < floor:
+		reject(a, ports.AdminRefusedBelowFloor)
+		a.New = floor
 	default:
-		d.globalBarriers.set(req, d.Clock(), a)
+		d.globalBarriers.set(&chosen, d.Clock(), a)
 		d.markStateModified()
 	}
+}
+
+// globalBarrierFloor returns the lowest unexpired global barrier. Without one, it returns the end of the TSO's window,
+// or the cluster's txn safe point if that is higher (pkg/storage/endpoint: LoadGlobalGCBarrierTSFloor).
+func (d *Driver) globalBarrierFloor() ports.Timestamp {
+	var live []ports.Timestamp
+	for _, b := range d.globalBarriers {
+		if !b.expired(d.Clock()) {
+			live = append(live, b.ts)
+		}
+	}
+	if len(live) > 0 {
+		return slices.Min(live)
+	}
+	return max(d.windowEnd(), d.gcState(ports.NullKeyspace).txn)
 }
 
 func (d *Driver) deleteGlobalBarrier(req *ports.AdminRequest, a *ports.AdminReply) {
@@ -213,19 +234,6 @@ func (d *Driver) deleteGlobalBarrier(req *ports.AdminRequest, a *ports.AdminRepl
 		return
 	}
 	d.globalBarriers.remove(req.Name, d.Clock(), a)
-}
-
-// maxTxnSafePoint returns the highest txn safe point among the enabled keyspaces and the null keyspace
-// (getMaxTxnSafePointAmongAllKeyspaces).
-func (d *Driver) maxTxnSafePoint() ports.Timestamp {
-	var highest ports.Timestamp
-	for _, s := range d.gcStates {
-		k := d.keyspaceByID(s.keyspace)
-		if s.keyspace == ports.NullKeyspace || k != nil && k.State == ports.KeyspaceEnabled {
-			highest = max(highest, s.txn)
-		}
-	}
-	return highest
 }
 
 // GCStates returns the GC states that PD keeps, without barriers.
