@@ -14,8 +14,8 @@ var clientGoList string
 
 // upstreamName is an exported name of client-go, such as "kv.NextKey" or "rawkv.Client.Get".
 type upstreamName struct {
-	// kind is "func" (also for a method), "type", "const", "var" or "field". standing is "public", "internal" or
-	// "deprecated".
+	// kind is "func" (also for a method), "type", "const", "var" or "field". standing is "public", "internal",
+	// "deprecated" or "removed".
 	name, kind, standing string
 }
 
