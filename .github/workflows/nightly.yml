@@ -72,7 +72,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 90
     env:
-      TIKV_VERSION: v8.5.7
+      TIKV_VERSION: v8.5.8
     steps:
       - uses: actions/checkout@v5
         with:
