@@ -12,8 +12,9 @@ import (
 // Commit starts the commit. No statement may be running. writes is the write buffer, and assertions has the keys with
 // assertions.
 //
-// The call first locks keys where that is needed. The verdict OK means that a commit machine has ended the transaction,
-// and the driver has its outcome. Otherwise the transaction is aborted, and the driver calls [Session.Close].
+// The call first upgrades and locks keys where that is needed. The verdict OK means that a commit machine has ended the
+// transaction, and the driver has its outcome. Otherwise the transaction is aborted, and the driver calls
+// [Session.Close].
 func (s *Session) Commit(writes, assertions *buffer.Buffer) Action {
 	c, l := call{commit: true}, &s.locks
 	// A prewrite checks an unlocked key against start_ts, so it would reject a newer version that the transaction has
@@ -27,7 +28,7 @@ func (s *Session) Commit(writes, assertions *buffer.Buffer) Action {
 		view := b.View()
 		for at := view.Ascend(ports.KeyRange{}); lockAll && at.SkipOmitted(); at.Next() {
 			if needsLock(at.Key()) {
-				c.targets = append(c.targets, s.newTarget(at.Key(), false, writes))
+				c.targets = append(c.targets, s.newTarget(at.Key(), false, false, writes))
 			}
 		}
 	}
@@ -35,12 +36,15 @@ func (s *Session) Commit(writes, assertions *buffer.Buffer) Action {
 	// prewrite must also not meet a shared lock that a failed call is still releasing.
 	for _, k := range l.all {
 		if k.state >= granted {
+			if k.shared && writes.Commits(k.key) {
+				c.targets = append(c.targets, s.newTarget(k.key, false, false, writes))
+			}
 			continue
 		}
 		_, asserted := assertions.Get(k.key)
 		touched := writes.Commits(k.key) || asserted != buffer.Absent
 		if touched && !needsLock(k.key) || !touched && k.history != neverPrimary {
-			w := s.newTarget(k.key, !touched, writes)
+			w := s.newTarget(k.key, false, !touched, writes)
 			w.onlyIfFormer, w.brief = k.state == unlocked, !touched
 			w.hasEntryRead = w.hasEntryRead && touched
 			c.targets = append(c.targets, w)
@@ -74,6 +78,9 @@ func (s *Session) startCommit() (Action, bool) {
 		switch {
 		case k.shared:
 			put(&a.Locks.Shared, key, struct{}{})
+		case k.upgrade.applied:
+			put(&a.Locks.Expected, key, k.upgrade.ts)
+			a.Locks.Upgraded = true
 		case k.verifyTS:
 			put(&a.Locks.Expected, key, k.ts)
 		}

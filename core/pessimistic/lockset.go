@@ -56,9 +56,11 @@ type lockedKey struct {
 // lock is the transaction's lock on a key.
 type lock struct {
 	state lockState
-	// ts is the for_update_ts. The key has no newer record.
-	ts     ports.Timestamp
-	shared bool
+	// ts is the for_update_ts, until the lock is upgraded. The key has no newer record, except from other holders of a
+	// shared lock.
+	ts      ports.Timestamp
+	shared  bool
+	upgrade upgrade
 	// known is set if exists and value describe the locked version.
 	known, exists bool
 	value         []byte `fp:"shared"`
@@ -96,13 +98,6 @@ func (l *lockSet) state(key []byte) lockState {
 		return k.state
 	}
 	return unlocked
-}
-
-// isSharable reports whether a key may get a shared lock. A former primary may not: a rollback of that key leaves
-// shared locks in place, so the commit would not notice the rollback.
-func (l *lockSet) isSharable(key []byte) bool {
-	k := l.keys[string(key)]
-	return k == nil || k.shared || k.state == unlocked && k.history == neverPrimary
 }
 
 // recordRequest records that a lock on a key is being requested.

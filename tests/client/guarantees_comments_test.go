@@ -117,8 +117,14 @@ var guaranteeComments = []struct {
 		{"Shared locks return the same versions", "the same results with and without Shared", []string{
 			"TestSharedLockWaitsForAnExclusiveLock", "TestSharedLockReturnsValues",
 		}},
-		{"No lock upgrades", "Writing a key that has a shared lock", []string{
-			"TestCallsThatContradictASharedLockAreMisuse",
+		{"Upgrades", "An upgrade is like a new exclusive lock", []string{
+			"TestUpgradeWaitsForTheOtherHolders", "TestUpgradeFollowsTheRulesOfANewLock", "TestFailedUpgradeKeepsTheLock",
+		}},
+		{"Two upgraders", "Two holders that upgrade the same key", []string{
+			"TestSecondUpgraderEndsItsTransaction", "TestUpgradersAreRetriedWithAnExclusiveLock",
+		}},
+		{"Shared primaries", "a shared lock becomes the", []string{
+			"TestSharedLockIsThePrimary", "TestTiKV85GetsNoSharedPrimaryAndNoUpgrade",
 		}},
 		{"Lost shared lock", "has lost a shared lock does not commit", []string{"TestLostSharedLockAbortsTheCommit"}},
 	}},

@@ -91,7 +91,9 @@ var guarantees = []guarantee{
 		"TestMarkBeforeALatePessimisticIsProtected",
 	}},
 	{"Deadlock detection", []string{"TestDeadlockIsReportedAndRetried"}},
-	{"Shared locks block writers", []string{"TestExclusiveLockWaitsForAllSharedLocks"}},
+	{"Shared locks block writers", []string{
+		"TestExclusiveLockWaitsForAllSharedLocks", "TestWriterDoesNotStarveBehindSharedLocks",
+	}},
 	{"Deadlocks on TiKV 8.5", []string{
 		"TestDeadlockThroughSharedLockEnds", "TestLongWaitForSharedLockIsNoDeadlockWithoutLocks",
 	}},

@@ -324,23 +324,14 @@ func TestCallsThatContradictASharedLockAreMisuse(t *testing.T) {
 		require.NoError(w, put(ctx, db, "parent", "1"))
 		refused(lock(begin()), "Shared without Pessimistic")
 		refused(lock(begin(app.Pipelined())), "Pipelined")
-		tx := begin(app.Pessimistic())
-		refused(lock(tx), "a shared lock cannot come first")
-		require.NoError(w, tx.Rollback(ctx))
 
-		tx = beginChild(ctx, w, db, "a")
+		tx := beginChild(ctx, w, db, "a")
 		w.Script("lose-request times=1000000")
-		refused(tx.Put(parent[0], []byte("2")), "locked with Shared cannot be written")
-		refused(tx.Insert(parent[0], []byte("2")), "locked with Shared cannot be written")
-		refused(tx.Delete(parent[0]), "locked with Shared cannot be written")
 		refused(lock(tx, app.OnlyIfExists()), "omit OnlyIfExists or Shared")
-		_, err := tx.Lock(ctx, parent)
-		refused(err, "a shared lock cannot become exclusive")
 		refused(tx.Statement(ctx, func(context.Context) error { return lock(tx) }), "Shared in a Statement")
 		require.NoError(w, lock(tx), "it has the lock")
 		w.Do(func(world *sim.World) { world.Heal() })
-		refused(tx.DeleteRange(ctx, app.AllKeys()), "locked with Shared cannot be written")
-		_, err = tx.Commit(ctx)
+		_, err := tx.Commit(ctx)
 		require.NoError(w, err)
 
 		// An exclusive lock satisfies a call with Shared, and stays exclusive.
@@ -392,12 +383,13 @@ func TestSharedLocksAreListedAndResolved(t *testing.T) {
 	})
 }
 
-// One key has more shared locks than fit in a page of ScanLock.
+// One key has more shared locks than fit in a page of ScanLock, which only TiKV 8.5 allows.
 func TestSharedLocksBeyondOnePageAreListedAndResolved(t *testing.T) {
 	t.Parallel()
 	const n = 1100
 	var listed, removed int
 	runWithHolder(t, nil, func(ctx context.Context, h *holderTest) error {
+		h.w.Engine().SharedHolderLimit = n
 		for i := range n {
 			tx, err := beginAndLock(ctx, h.holder, fmt.Sprint("child", i))
 			if err == nil {
