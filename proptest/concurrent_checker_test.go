@@ -135,6 +135,7 @@ func (o *txnChecker) checkKey(k string, committed ports.Timestamp) {
 func (r *run) checkGuard(o *txnChecker, k string, committed ports.Timestamp) {
 	w, written := o.writes[k]
 	l, locked := o.locks[k]
+	l.shared = l.shared && !l.upgraded && (l.relocked || !written || w.omitted())
 	_, value := o.history.version(k, committed-1)
 	if locked && !l.guardsReads || !locked && (!written || w.inserted && w.deleted) || l.shared && value == "" {
 		return

@@ -46,7 +46,9 @@ type intent struct {
 
 // heldLock is a lock that a call has acquired.
 type heldLock struct {
-	shared bool
+	// shared is set if the lock was acquired as shared. relocked is set once a call has upgraded it, and upgraded if that
+	// call must also have checked the commits of the other holders.
+	shared, relocked, upgraded bool
 	// returned is set once a call has returned the locked version; the transaction reads that version from then on.
 	// examined is set once a call has returned the version, or has reported whether the key exists.
 	returned, examined bool
@@ -285,6 +287,9 @@ func (o *txnChecker) lock(e *event) {
 		if !locked {
 			l.shared, l.newest = e.has("shared") && !written, e.after[k]
 			l.guardsReads = !e.pessimistic() || !e.wantsValues() || !misses && (written || !hadRead)
+		} else if !l.relocked && (written || !e.has("shared")) {
+			l.relocked = true
+			l.upgraded = !e.has("if-exists") && !e.has("at") && (!e.wantsValues() || written || !hadRead)
 		}
 		l.returned = l.returned || e.wantsValues() && !hidden(k)
 		l.examined = l.examined || e.wantsValues() || e.has("existence")
@@ -338,11 +343,7 @@ func (o *txnChecker) errorAllowed(e *event) bool {
 
 // misuseAllowed reports whether the call may fail with ErrMisuse.
 func (o *txnChecker) misuseAllowed(e *event) bool {
-	if !e.has("shared") {
-		shared := slices.ContainsFunc(e.args, func(k string) bool { return o.locks[k].shared })
-		return shared || e.verb == "undo" || e.verb == "id" || e.verb == "unchanged" && o.writes[e.args[0]].inserted
-	}
-	return len(o.locks) == 0 && !o.hasWrites() // no key can be the primary
+	return e.verb == "undo" || e.verb == "id" || e.verb == "unchanged" && o.writes[e.args[0]].inserted
 }
 
 // hasWrites reports whether the transaction writes a version. A key that is inserted and then deleted is only checked

@@ -151,6 +151,39 @@ func sharedScenarios() []ruleScenario {
 	}
 }
 
+// upgradeScenarios have shared primaries, and upgrade shared locks beside another holder.
+func upgradeScenarios() []ruleScenario {
+	begin, end, fail := BeginStatement.on(""), EndStatement.on(""), FailStatement.on("")
+	child := program("child", Share.on("c"), Write.on("a"))
+	kept := child
+	kept.Kept = true
+	increment := program("increment", ShareValues.on("c"), Write.on("c"))
+	causal := increment.fast()
+	causal.Causal = true
+	readFirst := program("read first", Share.on("c"), Get.on("a"), Write.on("c"))
+	lockFirst := program("lock first", Share.on("bc"), Guard.on("bc"), Get.on("a"), Write.on("c"))
+	newer := program("newer", Get.on("a"), ShareValues.on("c"), Write.on("c"))
+	again := program("again", Share.on("c"), Guard.on("c"), Write.on("c")).goingOn()
+	unwritten := program("unwritten", Share.on("c"), TryLock.on("c"), Write.on("")).goingOn()
+	rerun := program("rerun", Share.on("c"), begin, Get.on("a"), Guard.on("c"), end, Write.on("c"))
+	undone := program("undone", Share.on("c"), Get.on("a"), begin, Lock.on("c"), fail, Write.on("c"))
+	return []ruleScenario{
+		inTwoRegions("shared primary, and writer", "c", child, writer("a")).with(Crash, Expire).lossy(),
+		inOneRegion("shared primary, kept alive, and writer", "c", kept, writer("c")),
+		inOneRegion("shared primary, and operator", "c", child, program("operator", Abort.on("c"))),
+		inOneRegion("upgrade, and writer", "c", increment, writer("c")).with(Lose, Expire).lossy(),
+		inOneRegion("upgrade, two upgraders", "c", increment, increment),
+		inOneRegion("upgrade, causal commit", "c", causal, child),
+		inOneRegion("upgrade after a read", "c", readFirst, child),
+		inOneRegion("upgrade before a read", "c", lockFirst, child),
+		inOneRegion("upgrade of a newer version", "c", newer, writer("c")),
+		inOneRegion("failed upgrade, then a write", "c", again, writer("c")).with(Cancel).lossy(),
+		inOneRegion("failed upgrade, then a commit", "c", unwritten, child).lossy(),
+		inOneRegion("upgrade in a statement", "c", rerun, child),
+		inOneRegion("upgrade in a failed statement", "c", undone, child),
+	}
+}
+
 // rerunScenarios have statements.
 func rerunScenarios() []ruleScenario {
 	begin, end, fail, first := BeginStatement.on(""), EndStatement.on(""), FailStatement.on(""), FirstRun.on("")
@@ -252,7 +285,7 @@ func ruleConfigs(f suite) []Config {
 	all := slices.Concat(readScenarios(), failureScenarios(), sharedScenarios(), rerunScenarios(),
 		blindWriteScenarios(), pipelinedScenarios(), advanceScenarios(), unchangedScenarios(), boundScenarios(),
 		timeLimitScenarios(), probeScenarios(), secondariesScenarios(), claimScenarios(), starvationScenarios(),
-		blockingScenarios(), batchScenarios())
+		blockingScenarios(), batchScenarios(), upgradeScenarios())
 	for _, c := range all {
 		if f == short {
 			list = append(list, c.config(0))

@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// drawCall draws a read, a write or an exclusive lock. Key c is reserved for reads and shared locks.
+// drawCall draws a read, a write or an exclusive lock.
 func drawCall(t *rapid.T) Op {
 	kind := rapid.SampledFrom([]OpKind{
 		Get, Lock, Guard, Put, LockIfExists, CheckExistence, TryLock, Delete, BatchGet, PinPrimary, Touch,
@@ -21,7 +21,7 @@ func drawCall(t *rapid.T) Op {
 	return kind.on(rapid.SampledFrom(keys).Draw(t, "keys"))
 }
 
-// drawStep draws a call, a statement, a shared lock with the write that it needs, an advance, or a lock at a timestamp.
+// drawStep draws a call, a statement, a shared lock, an advance, or a lock at a timestamp.
 func drawStep(t *rapid.T) []Op {
 	switch rapid.IntRange(0, 8).Draw(t, "step") {
 	case 4, 5:
@@ -34,7 +34,8 @@ func drawStep(t *rapid.T) []Op {
 		}
 		return append(ops, Op{Kind: rapid.SampledFrom([]OpKind{EndStatement, FailStatement}).Draw(t, "end")})
 	case 6:
-		return []Op{Put.on("b"), rapid.SampledFrom([]OpKind{Share, ShareValues}).Draw(t, "share").on("c")}
+		keys := rapid.SampledFrom([]string{"a", "b", "c", "ab"}).Draw(t, "keys")
+		return []Op{rapid.SampledFrom([]OpKind{Share, ShareValues}).Draw(t, "share").on(keys)}
 	case 7:
 		return []Op{{Kind: Advance}}
 	case 8:

@@ -1,6 +1,7 @@
 package explore
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -42,7 +43,11 @@ type view struct {
 	absent []string
 	// locked lists the keys that a call has reported as locked.
 	locked []string
-	conds  []precondition
+	// shared lists the keys that were first locked as shared, each with the timestamp up to which that call has accepted
+	// the key's records. upgraded lists those of them that a call has locked exclusively since.
+	shared   []observation
+	upgraded []string
+	conds    []precondition
 	// snapshot is the timestamp of the first unlocked read, or 0 before that read. All unlocked reads must use this
 	// timestamp. Each run of a statement has its own snapshot.
 	snapshot ports.Timestamp
@@ -224,6 +229,9 @@ func (v *view) recordLock(o observation, options pessimistic.LockOptions, ts por
 	if held && options.At != 0 { // the program has read the key at that timestamp, which may be before the lock
 		v.assumeSince(o.key, sameVersion, options.At)
 	}
+	if held && !absent && (written || !options.Shared) {
+		v.recordUpgrade(o.key, shown, options.At, st)
+	}
 	if held || absent {
 		v.unprotected = v.unprotected || !held
 		return
@@ -238,6 +246,13 @@ func (v *view) recordLock(o observation, options pessimistic.LockOptions, ts por
 		v.assumeSince(o.key, noRecord, v.snapshot)
 		snapshot = st.outer.snapshot
 	}
+	if options.Shared && !written {
+		accepted := observation{key: o.key, at: snapshot}
+		if shown || snapshot == 0 {
+			accepted.at = ts
+		}
+		v.shared = with(v.shared, accepted, nil)
+	}
 	if shown {
 		return
 	}
@@ -246,6 +261,34 @@ func (v *view) recordLock(o observation, options pessimistic.LockOptions, ts por
 		v.assumeSince(o.key, sameVersion, snapshot)
 	} else {
 		v.assumeSince(o.key, noRecord, snapshot)
+	}
+}
+
+// recordUpgrade records that a call has locked a key exclusively. If the key's lock was shared, it is checked like a new
+// one. shown says whether the call has returned the key's value, and at is its [pessimistic.LockOptions].At.
+func (v *view) recordUpgrade(key string, shown bool, at ports.Timestamp, st *statement) {
+	i := slices.IndexFunc(v.shared, func(o observation) bool { return o.key == key })
+	if i < 0 || slices.Contains(v.upgraded, key) {
+		return
+	}
+	v.upgraded = with(v.upgraded, key, nil)
+	outer := v
+	if st.running {
+		outer = &st.outer
+		v.assumeNoHolderSince(v.shared[i], v.snapshot)
+	}
+	if at != 0 || !shown {
+		v.assumeNoHolderSince(v.shared[i], cmp.Or(at, outer.snapshot))
+	}
+	if at != 0 || outer.snapshot != 0 || outer.unprotected { // the read timestamp does not advance
+		v.shared = slices.Delete(slices.Clone(v.shared), i, i+1)
+	}
+}
+
+// assumeNoHolderSince requires that no other holder of a shared lock has committed after a read at snapshot.
+func (v *view) assumeNoHolderSince(shared observation, snapshot ports.Timestamp) {
+	if snapshot != 0 {
+		v.assumeSince(shared.key, noRecord, max(snapshot, shared.at))
 	}
 }
 
@@ -290,7 +333,7 @@ func (v *view) endStatement(outer *view, succeeded bool) {
 	}
 	seen := v.conds
 	v.writes, v.unchanged, v.locked, v.conds = outer.writes, outer.unchanged, outer.locked, outer.conds
-	v.absent = outer.absent
+	v.absent, v.shared, v.upgraded = outer.absent, outer.shared, outer.upgraded
 	for _, p := range seen {
 		if p.kind <= sameExistence && !slices.Contains(v.conds, p) {
 			v.assume(p)
@@ -316,6 +359,11 @@ func (h *history) seal() {
 	for _, w := range h.writes {
 		if !slices.Contains(h.locked, w.key) {
 			h.assumeSince(w.key, noRecord, h.snapshot)
+		}
+	}
+	for _, o := range h.shared {
+		if h.wrote(o.key) || slices.Contains(h.upgraded, o.key) {
+			h.assumeNoHolderSince(o, h.snapshot)
 		}
 	}
 	h.conds = slices.DeleteFunc(slices.Clone(h.conds), func(p precondition) bool {
@@ -434,6 +482,8 @@ func (v *view) fingerprintBuffer(h *sm.Hash) {
 func (v *view) fingerprint(h *sm.Hash) {
 	v.fingerprintBuffer(h)
 	hashKeys(h, v.locked)
+	hashObservations(h, v.shared)
+	hashKeys(h, v.upgraded)
 	h.Int(len(v.conds))
 	for i := range v.conds {
 		v.conds[i].fingerprint(h)

@@ -18,7 +18,7 @@ const (
 	BatchGet
 	// Lock locks the keys, and returns the values of the versions that it has locked.
 	Lock
-	// Share takes shared locks without values. The transaction must hold another lock, or have written a key.
+	// Share takes shared locks without values. A later exclusive lock or a write of such a key upgrades its lock.
 	Share
 	// Statement is short for BeginStatement, Get, Guard, EndStatement.
 	Statement

@@ -47,6 +47,42 @@ func sharedLock(ctx context.Context, db *tikvx.Client, prefix string) error {
 	return err
 }
 
+// upgradedIncrements checks that transactions which share a counter as their first lock, and then write it, lose no
+// increment. Stores before 9.0 must reject the first lock.
+func upgradedIncrements(ctx context.Context, db *tikvx.Client, prefix string) error {
+	const callers = 6
+	counter := []byte(prefix + "counter")
+	if err := put(ctx, db, string(counter), "+"); err != nil {
+		return err
+	}
+	errs := make(chan error, callers)
+	for range callers {
+		go func() {
+			errs <- db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
+				value, err := tx.GetForUpdate(ctx, counter, tikvx.Shared())
+				if err != nil {
+					return err
+				}
+				return tx.Put(counter, append(value, '+'))
+			}, tikvx.Pessimistic())
+		}()
+	}
+	want := "+"
+	for range callers {
+		switch err := <-errs; {
+		case err == nil:
+			want += "+"
+		case !errors.Is(err, tikvx.ErrUnsupported):
+			return err
+		}
+	}
+	value, err := db.Get(ctx, counter)
+	if err == nil && string(value) != want {
+		return fmt.Errorf("the counter is %q, not %q", value, want)
+	}
+	return err
+}
+
 // checkLockWaitIsListed checks that Admin.LockWaits reports a transaction that waits for a lock.
 func checkLockWaitIsListed(ctx context.Context, db *tikvx.Client, prefix string) error {
 	key := []byte(prefix + "k")

@@ -73,6 +73,7 @@ func (k Kind) checks() []check {
 // newestChecks cover features that unistore does not support.
 var newestChecks = []check{
 	{"a shared lock blocks exclusive locks", sharedLock},
+	{"upgrades of a shared primary lose no increment, or are unsupported", upgradedIncrements},
 	{"a transaction that waits for a lock is listed", checkLockWaitIsListed},
 	{"statements that lock several keys lose no increment", statements},
 	{"a transaction that is larger than its buffer takes effect at once", pipelined},

@@ -7,11 +7,11 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// wrote records a write in the model, unless it has failed with err. It turns the ErrMisuse for a key with a shared
-// lock into errSkipped.
+// wrote records a write in the model, unless it has failed with err. It turns the ErrUnsupported for a key with a
+// shared lock into errSkipped.
 func (t *txn) wrote(err error, k string, v value) error {
 	t.touched[k] = true
-	if t.shared[k] && errors.Is(err, app.ErrMisuse) {
+	if t.shared[k] && errors.Is(err, app.ErrUnsupported) {
 		return errSkipped
 	} else if err != nil {
 		return err
@@ -97,7 +97,7 @@ func (c *caller) assert(s *step, exists bool, assert func([]byte) error) error {
 func (c *caller) deleteRange(s *step) error {
 	t := c.txn
 	r, keys := s.span()
-	if slices.ContainsFunc(keys, func(k string) bool { return t.shared[k] }) {
+	if c.cannotUpgrade(keys) {
 		return errSkipped
 	}
 	pairs, err := t.BatchGet(c.ctx, byteKeys(keys))
