@@ -29,6 +29,7 @@ func (r *run) checkTxn(begin *event) []string {
 		history: r.history, begin: begin, readTS: begin.txn, maybeLocked: map[string]bool{}, usedKeys: map[string]bool{},
 		lastRecord:     r.lastRecord,
 		primaryBlocked: r.traffic.primaries.RolledBack(begin.txn),
+		tikv85:         r.setup.tikv85,
 		mayLoseLocks: r.setup.faults != 0 ||
 			slices.ContainsFunc(r.events, func(e event) bool { return e.txn == begin.txn && e.verb == "abort-txn" }),
 	}

@@ -80,6 +80,8 @@ type txnChecker struct {
 	lastRecord map[string]ports.Timestamp
 	// mayLoseLocks is set if an injected fault or an operator can have removed the transaction's locks.
 	mayLoseLocks bool
+	// tikv85 is set if the stores have neither shared primaries nor upgrades.
+	tikv85 bool
 	// primaryBlocked is set if the transaction was rolled back while other transactions' locks blocked its primary.
 	primaryBlocked bool
 	errs           []error
@@ -336,14 +338,19 @@ func (o *txnChecker) errorAllowed(e *event) bool {
 	case is(app.ErrTxnAborted):
 		return o.mayLoseLocks || o.primaryBlocked && e.verb == "commit" && e.ended.Sub(e.began) >= 3000*ms
 	case is(app.ErrMisuse):
-		return o.misuseAllowed(e)
+		return e.verb == "undo" || e.verb == "id" || e.verb == "unchanged" && o.writes[e.args[0]].inserted
+	case is(app.ErrUnsupported):
+		return o.tikv85 && o.needsUpgrades(e)
 	}
 	return false
 }
 
-// misuseAllowed reports whether the call may fail with ErrMisuse.
-func (o *txnChecker) misuseAllowed(e *event) bool {
-	return e.verb == "undo" || e.verb == "id" || e.verb == "unchanged" && o.writes[e.args[0]].inserted
+// needsUpgrades reports whether the call upgrades a shared lock, or makes one the primary.
+func (o *txnChecker) needsUpgrades(e *event) bool {
+	if !e.has("shared") {
+		return slices.ContainsFunc(e.args, func(k string) bool { return o.locks[k].shared })
+	}
+	return len(o.locks) == 0 && !o.hasWrites()
 }
 
 // hasWrites reports whether the transaction writes a version. A key that is inserted and then deleted is only checked

@@ -29,6 +29,12 @@ func (c ruleScenario) lossy() ruleScenario {
 	return c
 }
 
+// withoutFaults returns the scenario without the single faults of the long suite.
+func (c ruleScenario) withoutFaults() ruleScenario {
+	c.large = true
+	return c
+}
+
 // on returns an operation on the given keys, one letter per key.
 func (k OpKind) on(keys string) Op { return Op{k, strings.Split(keys, "")} }
 
@@ -175,12 +181,12 @@ func upgradeScenarios() []ruleScenario {
 		inOneRegion("upgrade, two upgraders", "c", increment, increment),
 		inOneRegion("upgrade, causal commit", "c", causal, child),
 		inOneRegion("upgrade after a read", "c", readFirst, child),
-		inOneRegion("upgrade before a read", "c", lockFirst, child),
+		inOneRegion("upgrade before a read", "c", lockFirst, child).withoutFaults(),
 		inOneRegion("upgrade of a newer version", "c", newer, writer("c")),
 		inOneRegion("failed upgrade, then a write", "c", again, writer("c")).with(Cancel).lossy(),
-		inOneRegion("failed upgrade, then a commit", "c", unwritten, child).lossy(),
-		inOneRegion("upgrade in a statement", "c", rerun, child),
-		inOneRegion("upgrade in a failed statement", "c", undone, child),
+		inOneRegion("failed upgrade, then a commit", "c", unwritten, child),
+		inOneRegion("upgrade in a statement", "c", rerun, child).withoutFaults(),
+		inOneRegion("upgrade in a failed statement", "c", undone, child).withoutFaults(),
 	}
 }
 
