@@ -41,7 +41,7 @@ var bugs = map[string]injectedBug{
 	},
 	"store locks what has changed": {config: named("locks of two keys"), store: lockAnyway, want: "was committed after"},
 	"store lets locks replace shared ones": {
-		config: named("shared lock and lock"), store: replaceShared, want: "c1: a write conflict",
+		config: named("shared lock and lock"), store: replaceShared, want: "c1: aborted as if it had ended",
 	},
 	"reads pass every lock": {config: config(3, 0), store: readThrough, want: "read"},
 	"store pushes in vain":  {config: config(3, 0), store: fakePush, want: "read"},
