@@ -29,6 +29,7 @@ type workerPool struct {
 	finished []finishedTxn
 	// leftOver holds the transactions whose status was cached when a read first met their locks.
 	leftOver txnSet
+	removed  removedLocks
 }
 
 // finishedTxn is the outcome of a transaction. commitTS is 0 if it was rolled back.
@@ -168,6 +169,7 @@ func (w *workerPool) cloneInto(dst *workerPool) {
 	dst.fetch, dst.busy, dst.limiter = w.fetch, w.busy, w.limiter
 	dst.checks, dst.removals = slices.Clone(w.checks), slices.Clone(w.removals)
 	dst.finished, dst.leftOver = slices.Clone(w.finished), w.leftOver.clone()
+	dst.removed = slices.Clone(w.removed)
 	dst.workers = make([]worker, len(w.workers))
 	for i := range w.workers {
 		from, to := &w.workers[i], &dst.workers[i]
@@ -188,6 +190,7 @@ func (w *workerPool) fingerprint(h *sm.Hash) {
 	w.fetch.Fingerprint(h)
 	w.stall.fingerprint(h)
 	w.leftOver.fingerprint(h)
+	w.removed.fingerprint(h)
 	hashJobs(h, w.checks)
 	hashJobs(h, w.removals)
 	w.busy.Fingerprint(h)
