@@ -30,6 +30,7 @@ func TestTLSReadsItsFilesAtEachHandshake(t *testing.T) {
 		require.Equal(t, ports.CauseConnection, ev.Cause.Kind, why)
 		require.Contains(t, ev.Cause.Text, s.address)
 		require.Contains(t, ev.Cause.Text, text)
+		require.Equal(t, text == "unknown authority", ev.Cause.BadCertificate, why)
 	}
 	refused("there is no CA file", files.CA)
 	require.NoError(t, os.WriteFile(files.CA, []byte("no certificate"), 0o600))

@@ -96,6 +96,12 @@ func Garbled(err error) bool {
 	return strings.Contains(status.Convert(err).Message(), "server preface")
 }
 
+// BadCertificate reports whether a call failed because the server's certificate did not pass verification. Other
+// failures of a TLS handshake may be transient. gRPC keeps only the text of [tls.CertificateVerificationError].
+func BadCertificate(err error) bool {
+	return strings.Contains(status.Convert(err).Message(), "tls: failed to verify certificate: ")
+}
+
 // Encrypted reports whether a server speaks TLS, which helps to explain why a plain-text connection has failed. It
 // opens a separate connection for the handshake and sends no data over it. It returns false if the connection would go
 // through a proxy.
