@@ -29,6 +29,7 @@ type storeMetrics struct {
 	durations *prometheus.HistogramVec
 	failures  *prometheus.CounterVec
 	state     *prometheus.Desc
+	noisy     *prometheus.Desc
 
 	// mu serializes the creation and deletion of series.
 	mu     sync.Mutex
@@ -54,6 +55,8 @@ func newStoreMetrics() *storeMetrics {
 		}, []string{"store", "reason"}),
 		state: prometheus.NewDesc("tikvx_store_state",
 			"Worst state of a store in the watched clients: 0 reachable, 1 suspect, 2 unreachable.", []string{"store"}, nil),
+		noisy: prometheus.NewDesc("tikvx_store_noisy_groups",
+			"Resource groups that a store blames for its overload.", []string{"store"}, nil),
 	}
 }
 
@@ -121,10 +124,13 @@ const (
 )
 
 // storeStates maps each store to its worst state in several clients.
-type storeStates map[ports.StoreID]int
+type storeStates map[ports.StoreID]storeState
 
-func (states storeStates) add(stores []app.StoreHealth) {
-	for _, s := range stores {
+// storeState has the values of tikvx_store_state and tikvx_store_noisy_groups.
+type storeState struct{ liveness, noisyGroups int }
+
+func (states storeStates) add(health *app.Health) {
+	for _, s := range health.Stores {
 		state := storeReachable
 		switch {
 		case s.Unreachable:
@@ -132,13 +138,17 @@ func (states storeStates) add(stores []app.StoreHealth) {
 		case s.Suspect:
 			state = storeSuspect
 		}
-		states[s.ID] = max(states[s.ID], state)
+		worst := states[s.ID]
+		worst.liveness = max(worst.liveness, state)
+		worst.noisyGroups = max(worst.noisyGroups, len(health.NoisyGroups[s.ID]))
+		states[s.ID] = worst
 	}
 }
 
 func (m *storeMetrics) collectStates(to chan<- prometheus.Metric, states storeStates) {
 	for store, state := range states {
-		to <- prometheus.MustNewConstMetric(m.state, prometheus.GaugeValue, float64(state), storeLabel(store))
+		to <- prometheus.MustNewConstMetric(m.state, prometheus.GaugeValue, float64(state.liveness), storeLabel(store))
+		to <- prometheus.MustNewConstMetric(m.noisy, prometheus.GaugeValue, float64(state.noisyGroups), storeLabel(store))
 	}
 }
 

@@ -55,6 +55,21 @@ func TestSeriesOfFormerStoresAreDeleted(t *testing.T) {
 	require.EqualValues(t, 1, gather(t, registry)["tikvx_store_request_duration_seconds store=4"], "a series can return")
 }
 
+func TestNoisyGroupsAreCounted(t *testing.T) {
+	registry, m := prometheus.NewPedanticRegistry(), metrics.New()
+	require.NoError(t, registry.Register(m))
+	result := simtest.Try(t, sim.Config{Stores: 1, RawKeys: true}, 0, func(w *simtest.World, db *app.Client) {
+		defer m.Watch(db)()
+		w.NoErr(db.Raw().Put(w.Context(), []byte("k"), []byte("v")))
+		w.Do(func(s *sim.World) { s.ReportNoisyGroups(1, "a", "b") })
+		time.Sleep(time.Second)
+		require.EqualValues(w, 2, gather(t, registry)["tikvx_store_noisy_groups store=1"])
+		time.Sleep(ports.HealthFeedbackTTL)
+		require.Zero(w, gather(t, registry)["tikvx_store_noisy_groups store=1"])
+	})
+	require.Empty(t, result.Failures)
+}
+
 func TestCountersOutliveWatchedClients(t *testing.T) {
 	registry, m := prometheus.NewPedanticRegistry(), metrics.New()
 	require.NoError(t, registry.Register(m))

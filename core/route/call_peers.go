@@ -149,6 +149,10 @@ func (c *Call) pick(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		c.backOff(env, now, backoff.TiKVRPC, electionWait, out)
 		return
 	}
+	if c.delaysStaleRetry(env, now, s.ID) {
+		c.backOff(env, now, backoff.ServerBusy, 0, out)
+		return
+	}
 	c.round.timeout = c.replicaTimeout(i)
 	if unreached {
 		c.round.timeout = c.unreachableTimeout()

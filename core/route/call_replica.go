@@ -59,6 +59,9 @@ func (c *Call) chooseReplica(env *sm.Env, now ports.Instant) (int, accessMode) {
 	if r.Stale && !c.leaderFirst {
 		mode = asStale
 	}
+	if mode == asReplica && c.staysAtLeader(env, now) {
+		return -1, asLeader
+	}
 	best, bestRank, ties := -1, 0, uint64(0)
 	for i := range c.region.Peers {
 		rank := c.rank(env, now, r, i)

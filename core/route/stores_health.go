@@ -151,3 +151,10 @@ func (s *store) onBusy(now ports.Instant, wait time.Duration) {
 	e.BusyUntil = now.Add(wait)
 	s.entry = &e
 }
+
+// onNoisyGroups replaces the resource groups that the store blames for its overload.
+func (s *store) onNoisyGroups(now ports.Instant, names []string) {
+	e := *s.entry
+	e.NoisyGroups, e.NoisyUntil = names, now.Add(ports.HealthFeedbackTTL)
+	s.entry = &e
+}

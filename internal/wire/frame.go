@@ -3,8 +3,6 @@ package wire
 import (
 	"encoding/binary"
 
-	"github.com/pingcap/kvproto/pkg/kvrpcpb"
-
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -68,7 +66,7 @@ func (c *Command) Empty() bool { return !c.Known && c.Body == nil }
 type Frame struct {
 	Commands []Command
 	// Feedback is the store's health feedback, or nil if the frame has none.
-	Feedback *kvrpcpb.HealthFeedback
+	Feedback *HealthFeedback
 }
 
 // maxKeptCommands is the maximum capacity of a command list that a Frame keeps for reuse.
@@ -113,8 +111,8 @@ func (fr *Frame) Parse(b []byte) error {
 				return malformed("request ids of a frame")
 			}
 		case f.is(fieldFeedback):
-			fr.Feedback = new(kvrpcpb.HealthFeedback)
-			if fr.Feedback.Unmarshal(f.bytes) != nil {
+			fr.Feedback = new(HealthFeedback)
+			if !fr.Feedback.decode(f.bytes) {
 				return malformed("health feedback")
 			}
 		case f.number <= fieldIDs:
