@@ -113,7 +113,7 @@ func TestWordsWithTwoReadingsAreRejected(t *testing.T) {
 		"may be an escape or data":       {`CORP\tom`, `a\tb`, `logs\2024`, `build\x64\release`},
 		"invalid escape":                 {`C:\Users`},
 		"its quotes may be data":         {`name="ada"`, `name='ada'`, `{user1}:"first name"`, `user'1'`, `5"`},
-		"text follows the closing quote": {`"a"'b'`, `'{"name":"O'Brien"}'`},
+		"text follows the closing quote": {`"a"'b'`, `'{"name":"O'Brien"}'`, `'a'"b"'c'`, `'a\'"'"'b'`},
 	} {
 		for _, word := range words {
 			for _, line := range []string{"put k " + word, "del " + word, "scan --prefix=" + word} {
@@ -148,6 +148,7 @@ func TestUnambiguousQuotesKeepTheirMeaning(t *testing.T) {
 	u := cli{t: t, pd: cluster(t, sim.Config{})}
 	for word, want := range map[string]string{
 		`'it\'s'`: "it's", `'{"n":1}'`: `{"n":1}`, `"C:\\temp"`: `C:\temp`, `"a\tb"`: "a\tb", `a\x09b`: "a\tb",
+		`'it'"'"'s'`: "it's", `''"'"'a b'"'"''`: "'a b'", `'{"a":"\\'"'"'\n"}'`: `{"a":"\\'\n"}`,
 		`O'Brien's`: "O'Brien's", `dogs'`: "dogs'", `\x00\n`: "\x00\n", `C:\\temp`: `C:\temp`, `"Q:\n A"`: "Q:\n A",
 		`"Plan B:\nfoo"`: "Plan B:\nfoo", `"cd ..\nls"`: "cd ..\nls", `u:\x86\x00`: "u:\x86\x00",
 		`"Done.\nNext"`: "Done.\nNext", `C:\temp --value-format escaped`: "C:\temp",
