@@ -21,17 +21,46 @@ func TestTableCheckAndRepair(t *testing.T) {
 	o.match(
 		"table check people", "0 3 of 3 indexes checked", "del"+bypass+`'("people", "email", "a@x")'`, "0 $",
 		"table check people", `1 .*run "tikvx table repair".*the key is \("people", "email", "a@x"\)`,
+		"table check people --index city --index year", "0 2 of 3 ", "table check people --index email", "1 ",
+		"table check people --index phone", "1 .*has no index", "table check people --index ''", "2 ",
 		"table repair people", "2 .*with --trust-description", repair, "0 3 indexes match", "table check people", "0 ",
 	)
 	require.Equal(t, intact, o.data(personSpace.Range()), "the optional index stays optional")
 	o.match(
 		"put"+bypass+`'("people", "id", "c")' '{"ID":"c","Year":"x"}'`, "0 $",
-		"table check people", `1 .*the field Year .*correct the value at \("people", "id", "c"\)`,
+		"table check people", `1 .*the record \("people", "id", "c"\) .*"Year" must be .*correct the value`,
+		"table get people c", `5 .*the field Year .*correct the value at \("people", "id", "c"\)`,
 		"put"+bypass+`'("people", "id", "c")' '{"ID":"c","Email":"a@x"}'`, "0 $",
 		repair, `5 .*change the record whose key is \("people", "id", "c"\), and repeat`,
-		`table put people '{"ID":"c","Email":"c@x"}' --trust-description`, "0 $", repair, "0 ",
+		`table put people '{"ID":"c","Email":"c@x"}' --trust-description`, "0 0 records added, 1 ", repair, "0 ",
 	)
 	require.NoError(t, people.Check(t.Context(), o.snapshot()))
+}
+
+func TestTableCheckValidatesRecordsWithoutIndexes(t *testing.T) {
+	t.Parallel()
+	o, space := newOperator(t, sim.Config{}), tuple.New("plain")
+	require.NoError(t, store(o, table.Define[person](space, table.ID(tuple.Of1[string](space.Sub("id")), "ID")), person{}))
+	for _, c := range [][2]string{
+		{`{"ID":"1","Name":555}`, `1 .*"Name" must be a string`}, {`{"ID":"1","Year":3.0}`, `1 .*"Year" must be an integer`},
+		{`{"ID":"2"}`, `1 .*its ID gives the key \("plain", "id", "2"\)`}, {`{"ID":"1"`, "1 .*one JSON object"},
+		{`{"ID":"1","Removed":7}`, "0 0 of 0 indexes checked, and no damage found in 2 records\n$"},
+	} {
+		o.match("put --ignore-tables"+asTuples+`'("plain", "id", "1")' '`+c[0]+"'", "0 $", "table check plain", c[1])
+	}
+	o.match("put --ignore-tables"+asTuples+`'("plain", "id", "1")' '{"ID":1}'`, "0 $",
+		`table put plain '{"ID":"1"} {"ID":"2"}'`, "0 1 records added, 1 replaced\n$", "table check plain", "0 ")
+}
+
+func TestTableCheckOfAnIndexThatIsNotReady(t *testing.T) {
+	t.Parallel()
+	o := newOperator(t, sim.Config{})
+	ctx, stop := context.WithCancel(t.Context())
+	next := definePeople[person](table.On(years, "Year"), table.On(tuple.Of1[string](personSpace.Sub("tag")), "Tags"))
+	err := next.Build(ctx, o.db, table.BuildOptions{OnProgress: func(table.Progress) { stop() }})
+	require.ErrorIs(t, err, context.Canceled)
+	o.match("table check people", `5 3 of 4 .*\("people", "tag"\) is not ready`, "table check people --index tag", "5 ",
+		"table check people --index city", "0 1 of 4 ")
 }
 
 func TestTableSweep(t *testing.T) {
@@ -61,7 +90,7 @@ func TestTableUnlistsAMember(t *testing.T) {
 		"table unlist people id --yes", "2 .*ID",
 		"table unlist people Year --yes", "2 .*first drop it", "table unlist people Phone --yes", "1 .*no member")
 	require.Regexp(t, "^0 ", o.try("yes\n", "table unlist people tags"))
-	o.match(`table put people '{"ID":"d"}'`, "0 $")
+	o.match(`table put people '{"ID":"d"}'`, "0 1 records added")
 	require.NoError(t, store(o, old, untagged{ID: "a"}))
 }
 
@@ -80,7 +109,7 @@ func TestTableDropTakesTwoSteps(t *testing.T) {
 		}
 		return step(ctx, d)
 	}
-	o.expect("", "table", peopleSpace, "--drop", yearSpace, "--yes")
+	o.expect("", "table", "drop-index", peopleSpace, yearSpace, "--yes")
 	require.GreaterOrEqual(t, waits, 2)
 	require.Greater(t, o.snapshot().TS().Time().Sub(began), 2*time.Second)
 	require.NotContains(t, o.data(personSpace.Range())[peopleSpace], "year")

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -20,6 +21,9 @@ import (
 // tableHelp explains the argument TABLE.
 const tableHelp = `TABLE is the table's parent space as a tuple, such as '("shop", "people")'.
 A single word such as people stands for '("people")'.`
+
+// indexHelp explains how an index is named.
+const indexHelp = "INDEX is an index's space, or only the string that it adds to TABLE."
 
 // document is a record of a table that is opened from its description.
 type document = json.RawMessage
@@ -77,19 +81,30 @@ func (t *target) withTable(
 	return t.run(cmd, job{keys: spaceRange(space), timeoutPerCall: true, do: open})
 }
 
-// readTable opens the table whose parent, or whose records, have the given space.
-func readTable(ctx context.Context, r tikvx.Reader, space []byte) (*openTable, error) {
+// findTable returns the table whose parent, or whose records, have the given space, or nil.
+func findTable(ctx context.Context, r tikvx.Reader, space []byte) (*storedTable, error) {
 	f := newTableFinder(r)
 	if err := f.search(ctx, space); err != nil {
 		return nil, err
 	}
-	i := slices.IndexFunc(f.tables, func(s *storedTable) bool {
-		return bytes.Equal(s.parent, space) || bytes.Equal(s.records, space)
-	})
-	if i < 0 {
+	for _, s := range f.tables {
+		if bytes.Equal(s.parent, space) || bytes.Equal(s.records, space) {
+			return s, nil
+		}
+	}
+	return nil, nil
+}
+
+// readTable opens the table that [findTable] finds.
+func readTable(ctx context.Context, r tikvx.Reader, space []byte) (*openTable, error) {
+	stored, err := findTable(ctx, r, space)
+	if err != nil {
+		return nil, err
+	}
+	if stored == nil {
 		return nil, absentError(spaceName(space) + ` is no table with a description; "tikvx table list" lists the tables`)
 	}
-	o := &openTable{storedTable: f.tables[i]}
+	o := &openTable{storedTable: stored}
 	d, ok := tableformat.ParseDescription(o.description)
 	switch _, isDefined := d.Keys[d.Table]; {
 	case o.description != nil && !ok:
@@ -107,7 +122,6 @@ func readTable(ctx context.Context, r tikvx.Reader, space []byte) (*openTable, e
 			o.spaces[name] = key
 		}
 	}
-	var err error
 	o.docs, err = table.FromDescription(o.parent, o.description, o.spaces)
 	return o, err
 }
@@ -165,19 +179,32 @@ type tableKey struct {
 	tableformat.Definition
 }
 
-// key returns the key that --index names: by its space, or by the string that its space adds to the parent. "" names
-// the key of the records.
+// indexName returns the name of an index that is given by its space, or by the string that its space adds to the
+// parent. argument identifies the input in errors.
+func (s *storedTable) indexName(argument, input string) (string, error) {
+	space, err := parseTableName(argument, input)
+	switch {
+	case err != nil:
+		return "", err
+	case strings.Contains(input, "("):
+		return spaceName(space), nil
+	case s.parent == nil:
+		return "", usageError(s.name() + " is no table with a description, so " + argument +
+			` must be the index's whole space, such as '("people", "year")'`)
+	}
+	return spaceName(slices.Concat(s.parent, space)), nil
+}
+
+// id returns the key of the records.
+func (o *openTable) id() tableKey {
+	return tableKey{o.stored.Table, o.records, o.stored.Keys[o.stored.Table]}
+}
+
+// key returns the key that --index names, which can be that of the records.
 func (o *openTable) key(index string) (none tableKey, _ error) {
-	name := o.stored.Table
-	if index != "" {
-		space, err := parseTableName("--index", index)
-		if err != nil {
-			return none, err
-		}
-		if !strings.Contains(index, "(") {
-			space = slices.Concat(o.parent, space)
-		}
-		name = spaceName(space)
+	name, err := o.indexName("--index", index)
+	if err != nil {
+		return none, err
 	}
 	switch prefix := o.spaces[name]; {
 	case prefix != nil:
@@ -208,6 +235,11 @@ func (k tableKey) whole(values []string) ([]byte, error) {
 		return nil, usageError("a value is missing: the key of " + k.name + " is " + k.Key())
 	}
 	return k.of(values)
+}
+
+// keysOf returns the keys of a record, which must have passed the decoder's check.
+func (k tableKey) keysOf(decoder *tableformat.Decoder, doc document) [][]byte {
+	return k.Keys(k.prefix, func(i int) reflect.Value { return decoder.Value(doc, k.Fields[i]) })
 }
 
 // minArgs returns a validator that requires at least n arguments.

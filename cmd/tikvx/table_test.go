@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -74,8 +73,8 @@ func TestTableListsIndexes(t *testing.T) {
 	require.Regexp(t, `"optional":false}\n`+
 		`{"index":"\(\\"people\\", \\"year\\"\)","kind":"sorted","state":"building","optional":false,"since":"\d+"}\n$`,
 		p.list("--json"))
-	p.expect("", "table", peopleSpace, "--drop", "(\"people\",\"\u00e9\\x1b\")", "--yes")
-	p.expect("", "table", peopleSpace, "--drop", yearSpace, "--yes")
+	p.expect("", "table", "drop-index", peopleSpace, "(\"people\",\"\u00e9\\x1b\")", "--yes")
+	p.expect("", "table", "drop-index", peopleSpace, yearSpace, "--yes")
 	require.Empty(t, p.list())
 }
 
@@ -101,7 +100,7 @@ func TestTableDropsAnIndexDuringItsBuild(t *testing.T) {
 			if reports++; reports > batches {
 				require.Contains(t, p.list(), yearSpace+" | sorted | building | after "+after+"\n")
 				require.ErrorIs(t, p.writeOld(1), table.ErrOutdated)
-				p.expect("", "table", peopleSpace, "--drop", yearSpace, "--yes")
+				p.expect("", "table", "drop-index", peopleSpace, yearSpace, "--yes")
 			}
 		}})
 		require.ErrorIs(t, err, table.ErrNotReady)
@@ -110,33 +109,22 @@ func TestTableDropsAnIndexDuringItsBuild(t *testing.T) {
 	}
 }
 
-// The commands of the manual and of the help undo a deployment, once they are confirmed.
-func TestTableCommandsAsPrinted(t *testing.T) {
+func TestTableDropsAnIndexByItsName(t *testing.T) {
 	t.Parallel()
-	p := newPeopleTable(t, 1)
-	texts := []string{tableCommand(&target{}).Example}
-	for _, page := range []string{"cli.md", "tables.md"} {
-		text, err := os.ReadFile("../../docs/" + page)
-		require.NoError(t, err)
-		texts = append(texts, string(text))
-	}
-	command := regexp.MustCompile(`(?m)^ *tikvx table '(.*?)'(?: --drop '(.*?)')?`)
-	for _, text := range texts {
-		p.startBuild()
-		for _, m := range command.FindAllStringSubmatch(text, -1) {
-			if m[2] == "" {
-				require.Equal(t, peopleSpace, m[1])
-				continue
-			}
-			for _, answer := range []string{"no", "yes"} {
-				require.ErrorIs(t, p.writeOld(1), table.ErrOutdated)
-				status, _, stderr := p.call(answer+"\n", "table", m[1], "--drop", m[2], "--pd", p.pd)
-				require.Equal(t, answer == "yes", status == 0, stderr)
-				require.Contains(t, stderr, "this will drop the index "+yearSpace+": reads through it will fail; type yes")
-			}
-		}
-		require.NoError(t, p.writeOld(1))
-	}
+	o := newOperator(t, sim.Config{})
+	old := definePeople[person]()
+	require.NoError(t, people.Build(t.Context(), o.db, table.BuildOptions{}))
+	require.ErrorIs(t, store(o, old, person{}), table.ErrOutdated)
+	o.refuses(
+		"table drop-index people year", `2 .*this will drop the index \("people", "year"\): reads through it will fail; type`,
+		"table drop-index people email", "2 .*will not prevent duplicates",
+		"table drop-index people id --yes", "1 .*has no index", "table drop people year", "2 .*did you mean drop-index",
+		"table drop-index nobody year --yes", "2 .*no table with a description",
+	)
+	require.Regexp(t, "^0 ", o.try("yes\n", "table drop-index people year"))
+	require.NoError(t, store(o, old, person{}))
+	o.match(`table drop-index '("people", "id")' city --yes`, "0 $",
+		`table drop-index people '("people", "email")' --yes`, "0 $", `table '("people", "id")'`, "0 .*has no indexes")
 }
 
 func TestTableErrors(t *testing.T) {
@@ -145,18 +133,19 @@ func TestTableErrors(t *testing.T) {
 	p.startBuild()
 	p.expect("", "put", "--key-format", "tuple", `("later")`, `{"indexes":{},"within":"5s"}`)
 	p.expect("", "put", "--key-format", "tuple", `("odd")`, `{"indexes":{"\u001b":{"state":"ready"}}}`)
+	const drop = "drop-index|" + peopleSpace + "|"
 	for args, want := range map[string]string{
-		`("people")`:                               `1 .*\("people"\) has no catalog`,
-		peopleSpace + `|--drop|("year")`:           `1 .*has no index \("year"\)`,
-		peopleSpace + `|--drop|("year")|--yes`:     `1 .*has no index`,
-		yearSpace:                                  `2 .*is not a table`,
-		`("people", "id", 0)`:                      `2 .*is not a table`,
-		`people`:                                   `2 .*SPACE must be a tuple`,
-		peopleSpace + `|--drop|`:                   `2 .*--drop must be a tuple`,
-		peopleSpace + `|--yes`:                     `2 .*--yes needs --drop`,
-		peopleSpace + `|--json|--drop|("x")|--yes`: `2 .*omit --json`,
-		`("later")|--drop|("x")|--yes`:             `5 .*upgrade tikvx`,
-		`("odd")`:                                  `5 .*lists "\\x1b"`,
+		`("people")`:          `1 .*\("people"\) has no catalog`,
+		yearSpace:             `2 .*is not a table`,
+		`("people", "id", 0)`: `2 .*is not a table`,
+		`people`:              `2 .*SPACE must be a tuple`,
+		`("odd")`:             `5 .*lists "\\x1b"`,
+
+		drop + `("year")`:                  `1 .*has no index \("year"\)`,
+		drop + `("year")|--yes`:            `1 .*has no index`,
+		drop + `year`:                      `2 .*INDEX must be the index's whole space`,
+		drop:                               `2 .*INDEX must be a word, or a tuple`,
+		`drop-index|("later")|("x")|--yes`: `5 .*upgrade tikvx`,
 	} {
 		status, out, stderr := call(t, append([]string{"table", "--pd", p.pd}, strings.Split(args, "|")...)...)
 		require.Regexp(t, "^"+want, fmt.Sprint(status, " ", stderr), args)

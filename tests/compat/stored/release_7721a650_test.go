@@ -159,8 +159,8 @@ func TestRelease_7721a650_Command(t *testing.T) {
 		now = append(now, command(t, 0, pd, "table", `("`+name+`", "id")`, "--json")...)
 	}
 	covers(t, now, read7721a650(t, "indexes.json"))
-	command(t, 0, pd, "table", `("half", "id")`, "--drop", `("half", "year")`, "--yes")
-	command(t, 1, pd, "table", `("half", "id")`, "--drop", `("half", "year")`, "--yes")
+	command(t, 0, pd, "table", "drop-index", `("half", "id")`, `("half", "year")`, "--yes")
+	command(t, 1, pd, "table", "drop-index", `("half", "id")`, `("half", "year")`, "--yes")
 	equal(t, "the indexes that are left", len(objects(t, command(t, 0, pd, "table", `("half", "id")`, "--json"))), 1)
 }
 

@@ -7,6 +7,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -27,29 +28,144 @@ func TestTablePutAndDelete(t *testing.T) {
 		`table put people '{"ID":"d","Emial":"d@x"}'`, `2 .*line 1: the table has no member "Emial", only ID, Email`,
 		`table put people '{"Name":"Di"}'`, `2 .*lacks the member "ID"`, `table put people '{"ID":null}'`, `2 .*lacks`,
 		`table put people '{"ID":"d","Year":32768}'`, `2 .*"Year" must be an integer that fits the type int16`,
-		`table put people '{"ID":"d","Year":1.0}'`, `2 .*"Year" must be`, `table put people '{"ID":4}'`, `2 .*a string`,
+		`table put people '{"ID":"d","Year":1.5}'`, `2 .*"Year" must be`, `table put people '{"ID":4}'`, `2 .*a string`,
 		`table put people '{"ID":"d","Tags":[1]}'`, `2 .*a value in the member "Tags" must be a string`,
 		`table put people '{"ID":"d","id":"e"}'`, `2 .*"ID" is repeated`, `table put people '[]'`, `2 .*one JSON object`,
-		`table put people '{"ID":"d","Email":"a@x"}'`, `5 .*unique index.*the key is \("people", "email", "a@x"\)`,
+		`table put people '{"ID":"d","Email":"a@x"}'`,
+		`2 .*line 1: the unique key \("people", "email", "a@x"\) belongs to the stored record \("people", "id", "a"\)`,
+		`table set people '{"ID":"a","City":"Rome"}'`, `2 .*unknown command "set"`, `table put people ''`, `2 .*no record`,
 		`table put people -`, `2 .*no record`, `table put people @missing`, `2 `,
 		"table put people '@"+o.file("{\"ID\":\"d\"}\n\n{\"ID\":\"e\"\n")+"'", `2 .*line 3: .*not valid JSON`,
 		"table put people '@"+o.file("{\"ID\":\"d\"}\n{\"ID\":\"d\"}")+"'", `2 .*line 2: .*same ID as that of line 1`,
 		`table delete people z`, "0 .*no such record", `table delete people a b`, "2 ",
 	)
 	o.match(`table delete people a`, "0 $",
-		"table put people '@"+o.file("\ufeff{\r\n \"id\": \"b\", \"Email\": \"a@x\"\r\n}")+"'", "0 $")
+		"table put people '@"+o.file("\ufeff{\r\n \"id\": \"b\", \"Email\": \"a@x\"\r\n}")+"'", "0 0 records added, 1 replaced\n$")
 	found, err := people.Get(t.Context(), o.snapshot(), emails.Key("a@x"))
 	require.NoError(t, err)
 	require.Equal(t, person{ID: "b", Email: "a@x"}, found)
+}
 
-	var lines strings.Builder
-	for i := range putBatchRecords + 2 {
-		fmt.Fprintf(&lines, `{"ID":"%d","Email":"%d"}`+"\n", i, i%(putBatchRecords+1))
+// The bad record follows a whole transaction of good ones.
+func TestTablePutChecksTheWholeInputFirst(t *testing.T) {
+	t.Parallel()
+	o := newOperator(t, sim.Config{})
+	var good strings.Builder
+	for i := range putBatchRecords + 1 {
+		fmt.Fprintf(&good, `{"ID":"%d","Email":"%[1]d"}`+"\r", i)
 	}
-	require.Regexp(t, "^5 .*the records before line 257 are stored, but the next 2 have failed",
-		o.try(lines.String(), "table put people -"))
-	o.match("table count people", "0 258\n")
-	require.NoError(t, people.Check(t.Context(), o.snapshot()))
+	before := o.data(tikvx.KeyRange{})
+	for bad, want := range map[string]string{
+		`{"ID":"z","Email":"7"}`:                            `the same unique key as that of line 8: \("people", "email", "7"\)`,
+		`{"ID":"z","Email":"256"}`:                          "the same unique key as that of line 257",
+		`{"ID":"a","Email":"a@x"} {"ID":"z","Email":"a@x"}`: "the same unique key as that of line 258",
+		`{"ID":"z","Email":"b@x"}`:                          `belongs to the stored record \("people", "id", "b"\)`,
+
+		`{"ID":"z","City":"` + strings.Repeat("x", 8000) + `"}`: `key in the index \("people", "city"\)`,
+	} {
+		require.Regexp(t, "^2 tikvx: nothing was changed: line 258: .*"+want, o.try(good.String()+bad, "table put people -"))
+	}
+	require.Equal(t, before, o.data(tikvx.KeyRange{}))
+}
+
+type device struct {
+	ID            int
+	Socket, State string
+}
+
+func TestTablePutRestoresMovedUniqueKeys(t *testing.T) {
+	t.Parallel()
+	o, space := newOperator(t, sim.Config{}), tuple.New("devices")
+	devices := table.Define[device](space, table.ID(tuple.Of1[int](space.Sub("id")), "ID"),
+		table.UniqueOn(tuple.Of1[string](space.Sub("socket")), "Socket"))
+	all := make([]device, 2*putBatchRecords+20)
+	for i := range all {
+		all[i] = device{i, fmt.Sprint("s", i), "good"}
+	}
+	require.NoError(t, store(o, devices, all...))
+	intact, export := o.data(space.Range()), o.try("", "table query devices")[len("0 "):]
+
+	for i := range all {
+		all[i].State = "overwritten"
+	}
+	all[300].Socket, all[530].Socket = "spare", "s300"
+	all[1].Socket, all[520].Socket = "s520", "s1"
+	require.NoError(t, store(o, devices, all...))
+	require.Equal(t, "0 0 records added, 532 replaced\n", o.try(export, "table put devices -"))
+	require.Equal(t, intact, o.data(space.Range()))
+}
+
+// Each record takes the key of the next one. Only the cycle needs one transaction.
+func TestTablePutDividesAChainOfDonors(t *testing.T) {
+	t.Parallel()
+	records := make([]*inputRecord, 3*putBatchRecords)
+	for i := range slices.Backward(records) {
+		records[i] = &inputRecord{line: i, donors: slices.Clone(records[i+1 : min(i+2, len(records))])}
+	}
+	require.Len(t, cutBatches(donorsFirst(records)), 3)
+	records[len(records)-1].donors = records[:1]
+	require.Len(t, cutBatches(donorsFirst(records)), 1)
+}
+
+func TestTablePutStoresNoRecordBeforeItsDonors(t *testing.T) {
+	t.Parallel()
+	quarterBatch := make(document, putBatchBytes/4)
+	for seed := range uint64(20) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		records := make([]*inputRecord, 200)
+		for i := range records {
+			records[i] = &inputRecord{doc: quarterBatch}
+		}
+		for range random.IntN(250) {
+			r := pick(random, records...)
+			r.donors = append(r.donors, pick(random, records...))
+		}
+		stored := map[*inputRecord]int{}
+		for _, batch := range cutBatches(donorsFirst(records)) {
+			for _, r := range batch {
+				stored[r]++
+			}
+			for _, r := range batch {
+				require.False(t, slices.ContainsFunc(r.donors, func(d *inputRecord) bool { return stored[d] != 1 }), seed)
+			}
+		}
+		require.Len(t, stored, len(records), seed)
+	}
+}
+
+// A record that has expired has no unique key, whether it is stored or in the input.
+func TestTablePutIgnoresExpiredRecords(t *testing.T) {
+	t.Parallel()
+	o := newOperator(t, sim.Config{})
+	single := table.Define[login](loginSpace, table.ID(loginIDs, "ID"),
+		table.ExpiresAt(loginSpace.Sub("expiry"), "Expires"), table.UniqueOn(tuple.Of1[string](loginSpace.Sub("user")), "User"))
+	soon := o.snapshot().TS().Time().Add(time.Hour)
+	require.NoError(t, store(o, single, login{1, "ada", soon}, login{2, "bob", soon}, login{ID: 3, User: "cy"}))
+	require.NoError(t, o.sleep(t.Context(), 2*time.Hour))
+	const input = `{"ID":2,"User":"bob"} {"ID":4,"User":"ada"} {"ID":5,"User":"cy","Expires":"2001-01-01T00:00:00Z"}`
+	require.Regexp(t, "^0 2 records added, 0 replaced\n.*passed for 1 ", o.try(input, "table put session -"))
+	require.NoError(t, single.Check(t.Context(), o.snapshot()))
+}
+
+// Tools whose numbers are floats write 3.0, and round large integers.
+func TestTablePutOfNumbersFromOtherTools(t *testing.T) {
+	t.Parallel()
+	type post struct {
+		ID    int64
+		Votes map[string][]*uint8
+		Score float64
+	}
+	o, space := newOperator(t, sim.Config{}), tuple.New("posts")
+	posts := table.Define[post](space, table.ID(tuple.Of1[int64](space.Sub("id")), "ID"))
+	require.NoError(t, store(o, posts, post{ID: 3}, post{ID: 1445078208190291969}))
+	for _, id := range []string{"1.445078208190292e18", "9007199254740992.0", "3.0000000000000000001", "1e-999999999"} {
+		o.match(`table put posts '{"ID":`+id+`}'`, `2 .*"ID" must be an integer`)
+	}
+	o.match(
+		`table put posts '{"ID":3.0, "Votes":{"a":[-0.0, 2.5E1, null]}, "Score":2.0}'`, "0 0 records added, 1 replaced\n$",
+		"table get posts 3", `0 {"ID":3,"Votes":{"a":\[0,25,null]},"Score":2.0}\n$`,
+		`table put posts '{"ID":1445078208190292000}'`, "0 1 records added, 0 replaced\n$",
+	)
 }
 
 func TestTablePutChecksNestedTypes(t *testing.T) {
@@ -67,7 +183,7 @@ func TestTablePutChecksNestedTypes(t *testing.T) {
 	nodes := table.Define[node](space, table.ID(tuple.Of1[string](space.Sub("id")), "ID"))
 	require.NoError(t, store(o, nodes, node{}))
 	for members, want := range map[string]string{
-		`"Sizes":{"255":[1,2.5]},"Device":null,"Extra":[{}],"Parts":[{"Node":{"Parts":[]}}]`: "0 $",
+		`"Sizes":{"255":[1,2.5]},"Device":null,"Extra":[{}],"Parts":[{"Node":{"Parts":[]}}]`: "0 1 records added",
 
 		`"Host":"::1"`: "2 .*values of Host.*--unchecked", `"Sizes":{"256":[1,2]}`: "2 .*each key",
 		`"Sizes":[]`: "2 .*object", `"Extra":[1e999]`: "2 .*float64",
@@ -77,7 +193,7 @@ func TestTablePutChecksNestedTypes(t *testing.T) {
 	} {
 		o.match(`table put node '{"ID":"1",`+members+`}'`, want)
 	}
-	o.match(`table put node '{"ID":"2","Host":"::1"}' --unchecked`, "0 $")
+	o.match(`table put node '{"ID":"2","Host":"::1"}' --unchecked`, "0 1 records added", "table check node", "0 .*any value of Host")
 	for _, err := range nodes.Scan(t.Context(), o.snapshot(), table.Query{Range: space.Sub("id").Range()}) {
 		require.NoError(t, err)
 	}
@@ -150,7 +266,7 @@ func TestLibraryAndCommandWriteIdenticalKeys(t *testing.T) {
 			}
 		}
 		require.NoError(t, store(library, all, records...))
-		command.expectWithInput(lines.String(), "", "table", "put", space.String(), "-")
+		require.Regexp(t, "^0 ", command.try(lines.String(), "table put '"+space.String()+"' -"))
 
 		gone := records[0]
 		require.NoError(t, library.db.Update(t.Context(), func(ctx context.Context, tx *tikvx.Txn) error {
@@ -217,6 +333,8 @@ func TestTableWithAFunctionIsOnlyRead(t *testing.T) {
 	o.refuses(
 		"table get users a", `0 {"ID":"a","Email":"A@x"[^\n]*\n$`, "table get users --index lower a@x", why,
 		`table put users '{"ID":"c"}'`, why, "table delete users a", why, "table repair users", why, "table sweep users", why,
-		"table check users", "0 0 of 1 .*not checked", "table describe users", `0 .*unique \| \(a function\)`,
+		"table check users", "5 0 of 1 .*not all indexes were checked: a function", "table check users --index lower", why,
+		"table check users --index id", "0 0 of 1 indexes checked, and no damage found in 2 records\n$",
+		"table describe users", `0 .*unique \| \(a function\)`,
 	)
 }
