@@ -80,7 +80,7 @@ func (o *openTable) check(ctx context.Context, t *target, names []string) error 
 			spaces[name] = o.spaces[name]
 		}
 	}
-	docs, err := table.FromDescription(o.parent, o.description, spaces)
+	ready, err := o.declare(spaces)
 	if err != nil {
 		return err
 	}
@@ -91,7 +91,7 @@ func (o *openTable) check(ctx context.Context, t *target, names []string) error 
 	if err != nil {
 		return err
 	}
-	if err := docs.Check(ctx, o.snapshot); errors.Is(err, table.ErrCorrupt) {
+	if err := ready.docs.Check(ctx, o.snapshot); errors.Is(err, table.ErrCorrupt) {
 		return tableDamage{err}
 	} else if err != nil {
 		return err

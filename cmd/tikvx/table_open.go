@@ -36,7 +36,7 @@ type openTable struct {
 	// opaque names the other indexes.
 	spaces map[string][]byte
 	opaque []string
-	docs   *table.Table[document]
+	declaredTable
 
 	db       *tikvx.Client
 	snapshot *tikvx.Snapshot
@@ -122,8 +122,22 @@ func readTable(ctx context.Context, r tikvx.Reader, space []byte) (*openTable, e
 			o.spaces[name] = key
 		}
 	}
-	o.docs, err = table.FromDescription(o.parent, o.description, o.spaces)
+	o.declaredTable, err = o.declare(o.spaces)
 	return o, err
+}
+
+// declaredTable is a table that is declared from its description.
+type declaredTable struct {
+	docs *table.Table[document]
+	// checkSample fails if the first records or entries do not follow the description. advice ends the error's text.
+	checkSample func(ctx context.Context, s *tikvx.Snapshot, advice string) error
+}
+
+// declare declares the table with some of its spaces, which include that of the records.
+func (o *openTable) declare(spaces map[string][]byte) (declaredTable, error) {
+	opening := &tableformat.Opening[*tikvx.Snapshot]{Key: o.parent, Value: o.description, Spaces: spaces}
+	docs := table.Define[document](tuple.Space{}, table.ID(opening))
+	return declaredTable{docs, opening.CheckSample}, opening.Err
 }
 
 // whyOpaque says why the command cannot compute the keys of an index.
@@ -163,7 +177,7 @@ func (o *openTable) checkWritable(ctx context.Context, trustsDescription bool) e
 	if trustsDescription {
 		return nil
 	}
-	err := table.CheckDescription(ctx, o.snapshot, o.docs, "if a program that uses table.New has reused this space, "+
+	err := o.checkSample(ctx, o.snapshot, "if a program that uses table.New has reused this space, "+
 		`only that program can write the table; if "tikvx table describe" shows the right key, `+
 		`run "tikvx table repair" with --trust-description`)
 	if errors.Is(err, table.ErrCorrupt) {
@@ -269,7 +283,7 @@ func explainTable(err error) error {
 		return err
 	}
 	key := tuple.Format(e.Key)
-	text := strings.NewReplacer("Error.Key", key, "Error.Value", tuple.Format(e.Value),
+	text := strings.NewReplacer("Error.Key", key,
 		"call Build with Repair", `run "tikvx table repair"`, "call Build again with the same options", "repeat the command",
 		"declare a type or a codec that reads the value at Error.Key", `correct the value at `+key+
 			` with "tikvx put --ignore-tables", and run "tikvx table repair"`,
