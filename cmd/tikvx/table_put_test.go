@@ -40,7 +40,8 @@ func TestTablePutAndDelete(t *testing.T) {
 		`table delete people z`, "0 .*no such record", `table delete people a b`, "2 ",
 	)
 	o.match(`table delete people a`, "0 $",
-		"table put people '@"+o.file("\ufeff{\r\n \"id\": \"b\", \"Email\": \"a@x\"\r\n}")+"'", "0 0 records added, 1 replaced\n$")
+		"table put people '@"+o.file("\ufeff{\r\n \"id\": \"b\", \"Email\": \"a@x\"\r\n}")+"'",
+		"0 0 records added, 1 replaced\n$")
 	found, err := people.Get(t.Context(), o.snapshot(), emails.Key("a@x"))
 	require.NoError(t, err)
 	require.Equal(t, person{ID: "b", Email: "a@x"}, found)
@@ -56,8 +57,9 @@ func TestTablePutChecksTheWholeInputFirst(t *testing.T) {
 	}
 	before := o.data(tikvx.KeyRange{})
 	for bad, want := range map[string]string{
-		`{"ID":"z","Email":"7"}`:                            `the same unique key as that of line 8: \("people", "email", "7"\)`,
-		`{"ID":"z","Email":"256"}`:                          "the same unique key as that of line 257",
+		`{"ID":"z","Email":"7"}`:   `the same unique key as that of line 8: \("people", "email", "7"\)`,
+		`{"ID":"z","Email":"256"}`: "the same unique key as that of line 257",
+
 		`{"ID":"a","Email":"a@x"} {"ID":"z","Email":"a@x"}`: "the same unique key as that of line 258",
 		`{"ID":"z","Email":"b@x"}`:                          `belongs to the stored record \("people", "id", "b"\)`,
 
@@ -138,7 +140,8 @@ func TestTablePutIgnoresExpiredRecords(t *testing.T) {
 	t.Parallel()
 	o := newOperator(t, sim.Config{})
 	single := table.Define[login](loginSpace, table.ID(loginIDs, "ID"),
-		table.ExpiresAt(loginSpace.Sub("expiry"), "Expires"), table.UniqueOn(tuple.Of1[string](loginSpace.Sub("user")), "User"))
+		table.ExpiresAt(loginSpace.Sub("expiry"), "Expires"),
+		table.UniqueOn(tuple.Of1[string](loginSpace.Sub("user")), "User"))
 	soon := o.snapshot().TS().Time().Add(time.Hour)
 	require.NoError(t, store(o, single, login{1, "ada", soon}, login{2, "bob", soon}, login{ID: 3, User: "cy"}))
 	require.NoError(t, o.sleep(t.Context(), 2*time.Hour))
@@ -193,7 +196,8 @@ func TestTablePutChecksNestedTypes(t *testing.T) {
 	} {
 		o.match(`table put node '{"ID":"1",`+members+`}'`, want)
 	}
-	o.match(`table put node '{"ID":"2","Host":"::1"}' --unchecked`, "0 1 records added", "table check node", "0 .*any value of Host")
+	o.match(`table put node '{"ID":"2","Host":"::1"}' --unchecked`, "0 1 records added",
+		"table check node", "0 .*any value of Host")
 	for _, err := range nodes.Scan(t.Context(), o.snapshot(), table.Query{Range: space.Sub("id").Range()}) {
 		require.NoError(t, err)
 	}
