@@ -49,7 +49,7 @@ func TestPlainWritesRefuseTheKeysOfTables(t *testing.T) {
 func TestPlainWritesNearTablesWork(t *testing.T) {
 	t.Parallel()
 	o := newOperator(t, sim.Config{}).withPlainTable()
-	o.expect("", "table", peopleSpace, "--drop", yearSpace, "--yes")
+	o.expect("", "table", "drop-index", peopleSpace, yearSpace, "--yes")
 	for _, key := range []string{
 		`("people", "count")`, `("people", "idea", 1)`, `("people", "id\x00", 1)`, `("people2", "id", "a")`, `("peopl")`,
 		`("people", "year", 1990, "a")`, `("by")`, `("by", "users", 1)`, `("logins", 1)`, `(1, 2)`, `"\x02people"`,
@@ -77,7 +77,7 @@ func TestDeleteRangeRefusesAPartOfATable(t *testing.T) {
 		remove+`--prefix '("people", "other")'`, "0 0 keys", remove+`--from '("c")' --to '("d")'`, "0 0 keys",
 	)
 	o.match(
-		"table '"+peopleSpace+"' --drop '"+yearSpace+"' --yes", "0 ", remove+"--prefix '"+yearSpace+"'", "0 3 keys",
+		"table drop-index people year --yes", "0 ", remove+"--prefix '"+yearSpace+"'", "0 3 keys",
 		remove+`--prefix '("login")'`, "0 2 keys", remove+`--prefix '("by")'`, "0 1 keys", remove+`--to '("b")'`, "0 1 keys",
 		remove+`--prefix '("people")'`, "0 ",
 	)
