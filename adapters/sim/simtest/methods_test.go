@@ -118,7 +118,8 @@ func opaqueRows() map[string]row {
 	add("Admin", `Buckets CancelFlashback CreateKeyspace DeleteBarrier DeleteGlobalBarrier DeleteRange DestroyRange
 		EndFlashback EstimateGarbage ExternalTimestamp Flashback ForEachRegion GC GCState Keyspaces LockWaits Locks
 		MinTimestamp Regions ResolveLocks ResumeFlashback Scattering SetBarrier SetExternalTimestamp SetGlobalBarrier
-		SetKeyspaceState SplitRegions StartGlobalBarrier Stores TxnStatus Versions`, func(s scene) any { return s.db.Admin() })
+		SetKeyspaceState SplitRegions StartGlobalBarrier Stores TxnStatus Versions`,
+		func(s scene) any { return s.db.Admin() })
 	return rows
 }
 
