@@ -27,8 +27,9 @@ import (
 type placeholder struct {
 	// key is the key whose shared lock blocks the writer.
 	key []byte `fp:"shared"`
-	// startTS is the start_ts of the requests, or 0 before the first.
+	// startTS is the start_ts of the requests, or 0 before the first. PD has issued it after began.
 	startTS ports.Timestamp
+	began   ports.Instant
 	// timer is the generation of the next request's timer, and wait that request's wait_timeout.
 	timer uint32
 	wait  time.Duration
@@ -64,7 +65,11 @@ func (a *Acquire) noteSharedWait(env *sm.Env, i int, met *ports.Lock) {
 	} else if !a.hasPlaceholder(&w.Batch) {
 		return
 	}
-	a.placeholder[0].key = bytes.Clone(met.Shared[0].Key)
+	key := met.Key
+	if len(key) == 0 { // a set of shared locks may name its key only in its members
+		key = met.Shared[0].Key
+	}
+	a.placeholder[0].key = bytes.Clone(key)
 }
 
 // hasPlaceholder reports whether the call has a placeholder for a key of the batch.
@@ -109,7 +114,7 @@ func (p *placeholder) step(env *sm.Env, ev *ports.Event, a *AcquireParams, out *
 		p.afterFetch(env, ev.Now, a, out)
 	case ev.Kind != ports.EventTimer || ev.Tok.Gen != p.timer || p.fetching:
 	case p.startTS == 0:
-		p.fetching = true
+		p.fetching, p.began = true, ev.Now
 		env.Enter(hopPlaceholderFetch)
 		p.fetch.Start(env, ev.Now, a.Deadline, out)
 		env.Leave()
@@ -143,9 +148,10 @@ func (p *placeholder) send(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	if p.call.State() != route.Ready {
 		return
 	}
+	t := commonParams{startTS: p.startTS, startedAt: p.began, deadline: ports.Never}
 	p.request = ports.PessimisticLockRequest{
 		Mutations: []ports.Mutation{{Kind: ports.KindPessimisticLock, Key: p.key, Assertion: ports.AssertNotExist}},
-		Primary:   p.key, StartTS: p.startTS, ForUpdateTS: p.startTS, TTL: uint64(env.Knobs.LockTTL.Milliseconds()),
+		Primary:   p.key, StartTS: p.startTS, ForUpdateTS: p.startTS, TTL: t.wireTTL(env, now, t.lockTTL(env)),
 		IsFirstLock: true, WaitTimeout: p.wait.Milliseconds(), ReturnValues: true, LockOnlyIfExists: true,
 	}
 	p.call.Send(env, now, &p.request, out)
@@ -161,6 +167,7 @@ func (p *placeholder) cloneInto(dst *placeholder) {
 func (p *placeholder) fingerprint(h *sm.Hash) {
 	h.Bytes(p.key)
 	h.TS(p.startTS)
+	h.Instant(p.began)
 	h.Gen(p.timer)
 	h.Uint(uint64(p.wait))
 	h.Bool(p.fetching)

@@ -366,6 +366,7 @@ func (h *history) seal() {
 			h.assumeNoHolderSince(o, h.snapshot)
 		}
 	}
+	h.shared, h.upgraded = nil, nil
 	h.conds = slices.DeleteFunc(slices.Clone(h.conds), func(p precondition) bool {
 		return !h.wrote(p.key) && !slices.Contains(h.locked, p.key)
 	})
