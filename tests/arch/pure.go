@@ -73,11 +73,18 @@ func describeImpurity(p *pkg, n ast.Node) string {
 	case *ast.RangeStmt:
 		return impureRange(p.info.TypeOf(n.X))
 	case *ast.Ident:
-		if obj := p.info.Uses[n]; obj != nil {
+		if obj := p.info.Uses[n]; obj != nil && !convertsInstants(p, obj) {
 			return impureUse(obj)
 		}
 	}
 	return ""
+}
+
+// convertsInstants reports whether obj is one of the names with which tuplecodec converts and prints the times in keys.
+// None of them reads a clock, and core does not import that package.
+func convertsInstants(p *pkg, obj types.Object) bool {
+	return p.layer.name == "tuplecodec" && obj.Pkg() != nil && obj.Pkg().Path() == "time" &&
+		slices.Contains([]string{"Time", "Unix", "RFC3339Nano"}, owner(obj))
 }
 
 func impureRange(t types.Type) string {
