@@ -146,7 +146,7 @@ func TestUpdateDropsUnknownMembers(t *testing.T) {
 		w.do(bypass(ids.Key("a"), `{"ID":"a","Password":"secret"}`))
 		w.do(update(bare, ids.Key("a"), func(r *rec) { r.N = 1 }), func(ctx context.Context, tx *app.Txn) error {
 			stored, err := tx.Get(ctx, ids.Key("a"))
-			require.JSONEq(w, `{"ID":"a","Email":"","City":"","N":1}`, string(stored))
+			require.JSONEq(w, `{"ID":"a","N":1}`, string(stored))
 			return err
 		})
 	})

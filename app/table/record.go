@@ -1,0 +1,117 @@
+package table
+
+import (
+	"bytes"
+	"math"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/internal/tableformat"
+)
+
+// encoder returns the value that stores a record.
+type encoder func(record any) ([]byte, error)
+
+// encodeWhole returns the value that stores a record, and the record as reads will return it. It rejects a record that
+// would not be read back. That includes one whose keys would differ, since nothing could find or delete its entries.
+func (t *engine) encodeWhole(record any) (value []byte, decoded any, err error) {
+	if t.encodeUpdate != nil {
+		// The kept text can differ from the record in a way that the encodings do not show, as an omitted -0 does.
+		if value, decoded, err = t.readBack(record, t.encodeUpdate); err == nil {
+			return value, decoded, nil
+		}
+	}
+	return t.readBack(record, t.encode)
+}
+
+// readBack is encodeWhole with one encoder.
+func (t *engine) readBack(record any, encode encoder) (value []byte, decoded any, err error) {
+	if value, err = encode(record); err != nil {
+		return nil, nil, unencodable(err)
+	}
+	if decoded, err = t.decode(value); err != nil {
+		return nil, nil, unencodable(err)
+	}
+	if !t.hasCodec {
+		if path, isLost := t.layouts.lost(reflect.ValueOf(record), reflect.ValueOf(decoded)); isLost {
+			return nil, nil, notReadBack(strings.TrimPrefix(path, "."))
+		}
+		if len(t.negativeZeros(record)) > 0 {
+			for _, v := range t.negativeZeros(decoded) { // the record itself shares memory with the caller's
+				v.SetFloat(0)
+			}
+			return t.readBack(decoded, encode)
+		}
+	}
+	for _, ix := range t.withRecords() {
+		if !slices.EqualFunc(ix.keysOf(record), ix.keysOf(decoded), bytes.Equal) {
+			return nil, nil, misuse("record", "its key in %s changes when it is encoded and decoded; "+
+				"compute the key from what is stored", ix.name)
+		}
+		if path := ix.definition.NotText(func(i int) reflect.Value { return ix.field(record, i) }); path != "" {
+			return nil, nil, misuse("record", "its member %s is part of the key in %s, so it must be stored as a string",
+				path, ix.name)
+		}
+	}
+	return value, decoded, nil
+}
+
+// negativeZeros returns the values of a record's indexed fields that are -0, which equals 0 but has another key. It
+// skips the fields of the ID, whose sign decides which record is meant.
+func (t *engine) negativeZeros(record any) (found []reflect.Value) {
+	for _, ix := range t.indexes {
+		for i, f := range ix.definition.Fields {
+			if f.Type.Innermost() != "float64" || slices.Contains(t.records.definition.Fields, f) {
+				continue
+			}
+			for v := range f.Values(ix.field(record, i)) {
+				if v.Float() == 0 && math.Signbit(v.Float()) {
+					found = append(found, v)
+				}
+			}
+		}
+	}
+	return found
+}
+
+// checkSameInstant fails if a stored record has a record's key only because the ID cuts a time to milliseconds. It
+// ignores a value that cannot be decoded.
+func (t *engine) checkSameInstant(key, stored []byte, record any) error {
+	for i, f := range t.records.definition.Fields {
+		if f.Type != tableformat.Time || stored == nil {
+			continue
+		}
+		if old, err := t.decode(stored); err == nil {
+			was, _ := reflect.TypeAssert[time.Time](t.records.field(old, i))
+			is, _ := reflect.TypeAssert[time.Time](t.records.field(record, i))
+			if !was.Equal(is) {
+				return newError(app.ErrKeyExists, key, "%s has a record with another %s in the same millisecond; "+
+					"truncate the times, or declare a new table whose element is a time.Time", t.records.name, f.Path())
+			}
+		}
+	}
+	return nil
+}
+
+// keepingText returns an encoder for a record that was decoded from stored, and is about to be changed. It keeps the
+// stored text of what stays the same, which the record's type may have read inexactly. It returns nil if the
+// table's own encoder will do.
+func (t *engine) keepingText(stored []byte, record any) encoder {
+	if t.hasCodec {
+		return nil
+	}
+	before := tryEncode(record)
+	if before == nil || bytes.Equal(before, stored) { // the change may be what lets the record be encoded
+		return nil
+	}
+	return func(changed any) ([]byte, error) {
+		after, err := t.encode(changed)
+		if err != nil {
+			return nil, err
+		}
+		return t.layouts.merge(t.record, rewrite{bytes.TrimSpace(stored), before, after}), nil
+	}
+}

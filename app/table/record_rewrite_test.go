@@ -1,0 +1,95 @@
+package table_test
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/app/table"
+	"github.com/tikvx/tikvx/app/tuple"
+)
+
+// price reads an old form in cents too, and writes only the new one.
+type price struct{ Euros float64 }
+
+func (p *price) UnmarshalJSON(text []byte) error {
+	var both struct{ Euros, Cents float64 }
+	err := json.Unmarshal(text, &both)
+	p.Euros = both.Euros + both.Cents/100
+	return err
+}
+
+type quota struct {
+	Name  string
+	Limit int
+}
+
+type ticket struct {
+	ID     string
+	Rank   int
+	Omits  int `json:",omitempty"`
+	Single float32
+	Pair   [2]int
+	Labels map[string]any
+	ByRank map[int]quota
+	Quota  quota `json:",omitzero"`
+	Quotas []quota
+	Price  price
+}
+
+func TestUpdateKeepsTheStoredTextOfWhatIsUnchanged(t *testing.T) {
+	const large = "1445078208190291969"
+	rank := func(r *ticket) { r.Rank = 1 }
+	cases := []struct {
+		stored string
+		change func(*ticket)
+		want   string
+	}{
+		{`"Labels":{"a":N}`, rank, `"Labels":{"a":N},"Rank":1`},
+		{`"Labels":{"a":N,"b":1}`, func(r *ticket) { delete(r.Labels, "b"); r.Labels["c"] = 2 }, `"Labels":{"a":N,"c":2}`},
+		{`"Labels":{"a":[1,N]}`, func(r *ticket) { r.Labels["a"] = r.Labels["a"].([]any)[1:] }, `"Labels":{"a":[N]}`},
+		{`"rank":null,"Omits":0,"Single":0.123456789012`, func(*ticket) {}, `"rank":null,"Omits":0,"Single":0.123456789012`},
+		{`"rank":null,"Omits":2`, func(r *ticket) { r.Rank, r.Omits = 3, 0 }, `"rank":3`},
+		{`"Pair":[1,2,3]`, func(r *ticket) { r.Pair[0] = 7 }, `"Pair":[7,2,3]`},
+		{`"Pair":[1]`, rank, `"Pair":[1],"Rank":1`},
+		{`"Pair":[]`, func(r *ticket) { r.Pair[1] = 7 }, `"Pair":[0,7]`},
+		{`"ByRank":{"+1":{"Limit":2}}`, rank, `"ByRank":{"1":{"Name":"","Limit":2}},"Rank":1`},
+		{`"Quota":{"Limit":null,"Unknown":1},"Unknown":1`, rank, `"Quota":{"Limit":null},"Rank":1`},
+		{`"Quotas":[{"Limit":null}]`, func(r *ticket) { r.Quotas[0].Name = "a" }, `"Quotas":[{"Limit":null,"Name":"a"}]`},
+		{ // no element gets the text of its neighbour
+			`"Quotas":[{"Name":"a","Limit":null},{"Name":"b","Limit":0}]`,
+			func(r *ticket) { r.Quotas = []quota{{Name: "c"}, r.Quotas[0]} },
+			`"Quotas":[{"Name":"c","Limit":0},{"Name":"a","Limit":null}]`,
+		},
+		{`"Price":{"Cents":150}`, rank, `"Price":{"Cents":150},"Rank":1`},
+		{`"Price":{"Cents":150}`, func(r *ticket) { r.Price.Euros++ }, `"Price":{"Euros":2.5}`},
+		{`"Quota":{"Name":"a"},"quota":{"Limit":1}`, rank, `"Rank":1,"Single":0,"Pair":[0,0],"Labels":null,"ByRank":null,` +
+			`"Quota":{"Name":"a","Limit":1},"Quotas":null,"Price":{"Euros":0}`},
+	}
+	byRank := tuple.Of1[int](users.Sub("rank"))
+	byFunction := table.New(tuple.Space(userIDs), func(r ticket) []byte { return userIDs.Key(r.ID) },
+		table.Sorted(tuple.Space(byRank), func(r ticket) []byte { return byRank.Key(r.Rank) }))
+	object := func(members string) string {
+		return `{"ID":"1",` + strings.NewReplacer(":N", ":"+large, "N]", large+"]").Replace(members) + "}"
+	}
+	for _, tickets := range []*table.Table[ticket]{define[ticket](table.On(byRank, "Rank")), byFunction} {
+		run(t, func(w world) {
+			for _, c := range cases {
+				w.do(save(tickets, ticket{ID: "1"}), bypass(userIDs.Key("1"), object(c.stored)), change(tickets, "1", c.change))
+				require.Equal(w, object(c.want), string(w.data()[string(userIDs.Key("1"))]))
+				w.NoErr(tickets.Check(w.ctx, w.snapshot()))
+			}
+		})
+	}
+}
+
+func TestUpdateCanSetAMemberWhoseZeroCannotBeEncoded(t *testing.T) {
+	records := define[typed[refusesZero]]()
+	run(t, func(w world) {
+		w.do(bypass(userIDs.Key("1"), `{"ID":"1"}`))
+		w.do(change(records, "1", func(r *typed[refusesZero]) { r.Field.text = new("a") }))
+		require.Equal(w, "a", *read(w, records, "1").Field.text)
+	})
+}
