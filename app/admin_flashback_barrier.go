@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tikvx/tikvx/core/watch"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -23,7 +24,7 @@ const flashbackStartTTL = time.Hour
 // Barrier names start with flashbackPrefix. They end with cancelledSuffix once cancellation has begun: an open region
 // is then not necessarily restored, so the job must not be resumed.
 const (
-	flashbackPrefix = "flashback-"
+	flashbackPrefix = watch.FlashbackJobPrefix
 	cancelledSuffix = "-cancelled"
 )
 

@@ -242,7 +242,7 @@ func (f *flashback) cancelWithoutBarrier(ctx context.Context, r KeyRange) error 
 	if err := f.reopen(ctx, r); err != nil {
 		return withUnknownOutcome(err)
 	}
-	return nil
+	return withUnknownOutcome(f.closeRecords(ctx))
 }
 
 // resolveOwnLocks resolves the flashback's locks in a range whose regions are open. If the flashback has already

@@ -310,9 +310,9 @@ func (a *Admin) gcState(ctx context.Context, op string) (GCState, error) {
 }
 
 func gcStateOf(s *ports.GCState) GCState {
+	barriers := slices.Concat(slices.DeleteFunc(slices.Clone(s.Barriers), isFlashbackRecord), s.Global)
 	return GCState{
-		TxnSafePoint: s.TxnSafePoint, SafePoint: s.GCSafePoint, Barriers: slices.Concat(s.Barriers, s.Global),
-		Global: slices.Clone(s.Global),
+		TxnSafePoint: s.TxnSafePoint, SafePoint: s.GCSafePoint, Barriers: barriers, Global: slices.Clone(s.Global),
 	}
 }
 
