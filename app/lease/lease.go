@@ -94,7 +94,7 @@ func (l *Lease) Release(ctx context.Context) error {
 		return callerr.Misuse("release lease", "context", "must not be nil")
 	}
 	awaitTurn(l.db)
-	clientaccess.Of(l.db).AwaitStep("release")
+	searchOf(l.db).AwaitStep("release")
 	defer searchOf(l.db).ContinueOperation()()
 	searchOf(l.db).OnLeaseUse(l.token)
 	l.end(ErrReleased)

@@ -11,6 +11,9 @@ import (
 
 // Hooks receives the events of these layers.
 type Hooks interface {
+	// AwaitStep blocks until the caller may take the named step. Call it during the caller's turn, before an action that
+	// other tasks can observe but that is no call of the client.
+	AwaitStep(name string)
 	// BeginOperation blocks until the caller may take the named step. Its calls until end belong to that step, and their
 	// timestamps do not reach the application.
 	BeginOperation(ctx context.Context, name string) (end func())
@@ -56,6 +59,7 @@ func (none) OnTimestampUse(string)                         {}
 func (none) OnLeaseRecord(_ []byte, _, _ ports.Timestamp)  {}
 func (none) OnLeaseUse(ports.Timestamp)                    {}
 func (none) OnLeaseWait()                                  {}
+func (none) AwaitStep(string)                              {}
 func (none) OnFence()                                      {}
 func (none) JitterSeed(ts ports.Timestamp) ports.Timestamp { return ts }
 
