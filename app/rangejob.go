@@ -60,8 +60,8 @@ type rangeSettings struct {
 	save     func(FlashbackJob) error
 	// skipLockScan is set by [SkipLockScan].
 	skipLockScan bool
-	// ignoresFeeds is set by [IgnoreFeeds].
-	ignoresFeeds bool
+	// ignoresFeeds is set by [IgnoreFeeds], and ignoresTables by [IgnoreTables].
+	ignoresFeeds, ignoresTables bool
 }
 
 // OnProgress calls fn after each step of a job that took effect, on the goroutine that runs the job. fn may retain the

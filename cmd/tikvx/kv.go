@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/internal/tableguard"
 )
 
 func getCommand(t *target) *cobra.Command {
@@ -101,7 +102,7 @@ func putCommand(t *target) *cobra.Command {
 			}
 			return t.run(cmd, job{
 				raw: keys.raw, write: true, keys: tikvx.SingleKey(key),
-				plain:   plainWriteIf(!keys.raw, plainWrite{keys: tikvx.SingleKey(key), value: append([]byte{}, value...)}),
+				plain:   plainWriteIf(!keys.raw, tableguard.Write{Range: tikvx.SingleKey(key), Value: append([]byte{}, value...)}),
 				options: []tikvx.ClientOption{allowEmpty.option()}, do: put, inTxn: write,
 			})
 		},
@@ -139,7 +140,7 @@ func delCommand(t *target) *cobra.Command {
 			}
 			return t.run(cmd, job{
 				raw: keys.raw, write: true, deletes: true, keys: tikvx.SingleKey(key), do: del, inTxn: write,
-				plain: plainWriteIf(!keys.raw, plainWrite{keys: tikvx.SingleKey(key)}),
+				plain: plainWriteIf(!keys.raw, tableguard.Write{Range: tikvx.SingleKey(key)}),
 			})
 		},
 	}

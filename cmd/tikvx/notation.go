@@ -14,6 +14,7 @@ import (
 
 	"github.com/tikvx/tikvx/cmd/tikvx/internal/syntax"
 	"github.com/tikvx/tikvx/internal/textfile"
+	"github.com/tikvx/tikvx/internal/tupletext"
 )
 
 // notation is an encoding of keys and values in arguments and files.
@@ -45,7 +46,7 @@ func (n notation) parse(input []byte) ([]byte, error) {
 	case asEscaped:
 		read = syntax.Unescape
 	case asTuple:
-		read = syntax.ParseTuple
+		read = tupletext.Parse
 	default:
 		return nil, fmt.Errorf("unknown format %q: use bytes, text, hex, escaped or, for keys only, tuple", string(n))
 	}

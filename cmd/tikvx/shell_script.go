@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/internal/tableguard"
 )
 
 // script is the shell's standard input if that is not a terminal. It is one transaction.
@@ -93,7 +94,7 @@ var errTrial = errors.New("the script ends with rollback")
 func (s *script) run(ctx context.Context, db *tikvx.Client, t *target) error {
 	ctx, cancel := (&statement{timeout: cmp.Or(s.end.timeout, t.timeout)}).limit(ctx)
 	defer cancel()
-	var writes []*plainWrite
+	var writes []*tableguard.Write
 	for _, step := range s.steps {
 		if err := t.checkCluster(ctx, db, &step.job); err != nil {
 			return step.failed(err)

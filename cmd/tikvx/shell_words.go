@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/tikvx/tikvx/cmd/tikvx/internal/syntax"
+	"github.com/tikvx/tikvx/internal/tupletext"
 )
 
 // parseWord decodes a key from a result of [syntax.SplitWords], and reports whether it was written as a tuple.
@@ -13,7 +14,7 @@ func (k *keyFlags) parseWord(word string) (key []byte, isTuple bool, err error) 
 		return nil, false, err
 	}
 	if strings.HasPrefix(word, "(") {
-		key, err = syntax.ParseTuple([]byte(word))
+		key, err = tupletext.Parse([]byte(word))
 		return key, true, err
 	}
 	if k.isTuple() && strings.HasPrefix(word, syntax.SingleQuotedParen) {

@@ -14,6 +14,7 @@ import (
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/app/table"
 	"github.com/tikvx/tikvx/internal/tableformat"
+	"github.com/tikvx/tikvx/internal/tableguard"
 )
 
 // queryFlags has the flags of the commands that read a range of records.
@@ -87,7 +88,7 @@ func (f *queryFlags) selection(cmd *cobra.Command, k tableKey, values []string) 
 	if err != nil {
 		return nil, err
 	}
-	s := &selection{key: k, keys: spaceRange(prefix)}
+	s := &selection{key: k, keys: tableguard.SpaceRange(prefix)}
 	if len(values) < len(k.Fields) {
 		s.field = k.Fields[len(values)]
 	}
@@ -124,7 +125,7 @@ func (s *selection) narrow(values []string, b queryBound) error {
 		return err
 	}
 	if b.isAbove {
-		key = spaceRange(key).End
+		key = tableguard.SpaceRange(key).End
 	}
 	if b.isEnd && bytes.Compare(key, s.keys.End) < 0 {
 		s.keys.End = key

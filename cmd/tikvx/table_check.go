@@ -16,6 +16,7 @@ import (
 	"github.com/tikvx/tikvx/app/table"
 	"github.com/tikvx/tikvx/app/tuple"
 	"github.com/tikvx/tikvx/internal/tableformat"
+	"github.com/tikvx/tikvx/internal/tableguard"
 )
 
 // tableDamage is the error of a check that has found damage.
@@ -52,7 +53,7 @@ func tableCheckCommand(t *target) *cobra.Command {
 // requestedIndexes returns the names of the indexes that the values of --index select.
 func (o *openTable) requestedIndexes(flags []string) (names []string, _ error) {
 	if len(flags) == 0 {
-		return o.indexes(), nil
+		return o.Indexes(), nil
 	}
 	for _, flag := range flags {
 		k, err := o.key(flag)
@@ -68,13 +69,13 @@ func (o *openTable) requestedIndexes(flags []string) (names []string, _ error) {
 
 // check checks the records, and the indexes with the given names.
 func (o *openTable) check(ctx context.Context, t *target, names []string) error {
-	spaces := map[string][]byte{o.stored.Table: o.records}
+	spaces := map[string][]byte{o.stored.Table: o.Records}
 	var skipped []string
 	for _, name := range names {
 		switch {
 		case o.spaces[name] == nil:
 			skipped = append(skipped, o.whyOpaque(name))
-		case o.catalog.Indexes[name].State != tableformat.Ready:
+		case o.Catalog.Indexes[name].State != tableformat.Ready:
 			skipped = append(skipped, "the index "+name+" is not ready")
 		default:
 			spaces[name] = o.spaces[name]
@@ -97,7 +98,7 @@ func (o *openTable) check(ctx context.Context, t *target, names []string) error 
 		return err
 	}
 	_, err = fmt.Fprintf(t.out, "%d of %d indexes checked, and no damage found in %d records\n",
-		len(spaces)-1, len(o.indexes()), records)
+		len(spaces)-1, len(o.Indexes()), records)
 	if err == nil && len(skipped) > 0 {
 		return errors.New("not all indexes were checked: " + strings.Join(skipped, "; ") +
 			"; use the program's Check, or name the other indexes with --index")
@@ -111,7 +112,7 @@ func (o *openTable) checkRecords(ctx context.Context, t *target) (count int, _ e
 	defer progress.end()
 	exporter, validator := o.stored.Exporter(), o.newValidator()
 	custom := map[string]bool{}
-	for kv, err := range o.snapshot.Scan(ctx, tikvx.Within(spaceRange(o.records)), tikvx.After(o.records)) {
+	for kv, err := range o.snapshot.Scan(ctx, tikvx.Within(tableguard.SpaceRange(o.Records)), tikvx.After(o.Records)) {
 		if err != nil {
 			return 0, err
 		}

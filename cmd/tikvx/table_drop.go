@@ -10,6 +10,7 @@ import (
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/internal/tablecache"
 	"github.com/tikvx/tikvx/internal/tableformat"
+	"github.com/tikvx/tikvx/internal/tableguard"
 )
 
 func tableDropIndexCommand(t *target) *cobra.Command {
@@ -40,7 +41,7 @@ func tableDropIndexCommand(t *target) *cobra.Command {
 				}
 				return dropIndex(ctx, db, t, records, name, yes)
 			}
-			return t.run(cmd, job{keys: spaceRange(space), timeoutPerCall: true, do: drop})
+			return t.run(cmd, job{keys: tableguard.SpaceRange(space), timeoutPerCall: true, do: drop})
 		},
 	}
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
@@ -54,10 +55,10 @@ func findIndex(ctx context.Context, r tikvx.Reader, space []byte, index string) 
 		return nil, "", err
 	}
 	if stored == nil {
-		stored = &storedTable{records: space} // readCatalog says what the space holds instead
+		stored = &tableguard.Table{Records: space} // readCatalog says what the space holds instead
 	}
-	name, err = stored.indexName("INDEX", index)
-	return stored.records, name, err
+	name, err = indexName(stored, "INDEX", index)
+	return stored.Records, name, err
 }
 
 // dropIndex removes one listing, in two steps. A build that marks an index as ready also writes the catalog, so one of

@@ -12,6 +12,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/app/table"
 	"github.com/tikvx/tikvx/app/tuple"
+	"github.com/tikvx/tikvx/internal/tableguard"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -81,7 +82,7 @@ func TestDeleteRangeRefusesAPartOfATable(t *testing.T) {
 		remove+`--prefix '("login")'`, "0 2 keys", remove+`--prefix '("by")'`, "0 1 keys", remove+`--to '("b")'`, "0 1 keys",
 		remove+`--prefix '("people")'`, "0 ",
 	)
-	require.Empty(t, o.data(allSpaces()))
+	require.Empty(t, o.data(tableguard.AllSpaces()))
 }
 
 func TestImportsRefuseTheKeysOfTables(t *testing.T) {
@@ -95,7 +96,7 @@ func TestImportsRefuseTheKeysOfTables(t *testing.T) {
 		return "load" + asTuples + flags + " '" + path + "' --dialect none"
 	}
 	var many []string
-	for i := range guardBatch + 1 {
+	for i := range tableguard.Batch + 1 {
 		many = append(many, fmt.Sprintf(`("a", %d)`, i))
 	}
 	const record, refusal = `("people", "id", "z")`, `2 .*the table \("people"\).*"tikvx table put"`
@@ -117,7 +118,7 @@ func TestImportsRefuseTheKeysOfTables(t *testing.T) {
 func TestADumpCannotRestoreAPartOfADescribedTable(t *testing.T) {
 	t.Parallel()
 	o := newOperator(t, sim.Config{}).withPlainTable()
-	dump, intact := "'"+filepath.Join(t.TempDir(), "dump")+"'", o.data(allSpaces())
+	dump, intact := "'"+filepath.Join(t.TempDir(), "dump")+"'", o.data(tableguard.AllSpaces())
 	o.match("dump -o "+dump, "0 ", "table delete people a", "0 ")
 	load, refusal := "load "+dump+asTuples, `2 .*only a part of the table \("people"\)`
 	o.refuses(
@@ -126,14 +127,44 @@ func TestADumpCannotRestoreAPartOfADescribedTable(t *testing.T) {
 		load+`--prefix '("login")' --replace --yes`, "0 ", load+`--prefix '("by")' --replace --yes`, "0 ",
 	)
 	o.match(load+`--prefix '("people", "id", "a")' --ignore-tables`, "0 ", load+`--prefix '("people")'`, "0 ")
-	require.Equal(t, intact, o.data(allSpaces()))
+	require.Equal(t, intact, o.data(tableguard.AllSpaces()))
+}
+
+func TestATableWithoutIndexesTakesPlainWrites(t *testing.T) {
+	t.Parallel()
+	o := newOperator(t, sim.Config{})
+	ids := tuple.Of1[int](tuple.New("logins").Sub("id"))
+	logins := table.New(tuple.Space(ids), func(l login) []byte { return ids.Key(l.ID) })
+	for id := range 3 {
+		require.NoError(t, store(o, logins, login{ID: id}))
+	}
+	o.match("delete-range --yes"+asTuples+`--from '("logins", "id", 0)' --to '("logins", "id", 2)'`, "0 2 keys",
+		"del"+asTuples+`'("logins", "id", 2)'`, "0 $")
+}
+
+func TestRestoresKeepRecordsAndIndexesTogether(t *testing.T) {
+	t.Parallel()
+	o, dir := newOperator(t, sim.Config{}), t.TempDir()
+	file := func(name string) string { return " '" + filepath.Join(dir, name) + "'" }
+	const record, records = asTuples + `--prefix '("people", "id", "a")'`, asTuples + `--prefix '("people", "id")'`
+	const whole, refusal = asTuples + `--prefix '("people")'`, `2 .*only a part of the table \("people"`
+	intact, good := o.data(tableguard.AllSpaces()), fmt.Sprint(uint64(o.snapshot().TS()))
+	o.match("dump -o"+file("all"), "0 ", "dump -o"+file("records")+records, "0 ", "table delete people a", "0 ",
+		"put"+asTuples+`'("people", "id", "z")' {} --ignore-tables`, "0 ")
+	flashback := "flashback --yes --at " + good + " --job" + file("job")
+	o.refuses(flashback+record, refusal,
+		"load --overwrite"+file("all"), `2 .*mix old and new keys of the table \("people"\).*--replace`)
+	o.match("delete-range --yes"+whole, "0 ")
+	o.refuses("load"+file("records"), refusal, flashback+records, refusal)
+	o.match("load --verify"+file("records"), "0 ", flashback+whole, "0 ")
+	require.Equal(t, intact, o.data(tableguard.AllSpaces()))
 }
 
 // The check reads nothing for a key that is no tuple, and no more for a long script than for a few keys.
 func TestCostOfTheCheckForTables(t *testing.T) {
 	t.Parallel()
 	o := newOperator(t, sim.Config{})
-	o.data(allSpaces()) // it waits for the last commit
+	o.data(tableguard.AllSpaces()) // it waits for the last commit
 	var reads atomic.Int64
 	o.cluster.Do(func(w *sim.World) {
 		for _, verb := range []ports.Verb{ports.VerbGet, ports.VerbBatchGet, ports.VerbScan} {
@@ -152,7 +183,7 @@ func TestCostOfTheCheckForTables(t *testing.T) {
 	for i := range 300 {
 		fmt.Fprintf(&script, "put (\"order\", %d, 1) x\n", i)
 	}
-	require.LessOrEqual(t, cost(script.String()+"commit\n", "shell"), int64(1+3*neighbourSamples))
+	require.LessOrEqual(t, cost(script.String()+"commit\n", "shell"), int64(1+3*tableguard.NeighbourSamples))
 }
 
 // A write needs the regions of its key's prefixes, unless it ignores tables. It does not need those of its neighbours.

@@ -13,6 +13,7 @@ import (
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/app/tuple"
 	"github.com/tikvx/tikvx/internal/tableformat"
+	"github.com/tikvx/tikvx/internal/tableguard"
 )
 
 const (
@@ -34,13 +35,13 @@ func tableListCommand(t *target) *cobra.Command {
 			"a row without a table.",
 		Example: "  tikvx table list\n  tikvx table list tenant --depth 3",
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			l := tableLister{t: t, keys: allSpaces(), listed: map[string]bool{}}
+			l := tableLister{t: t, keys: tableguard.AllSpaces(), listed: map[string]bool{}}
 			if len(args) == 1 {
 				prefix, err := parseTableName("PREFIX", args[0])
 				if err != nil {
 					return err
 				}
-				l.keys, l.known = spaceRange(prefix), len(spacesOf(prefix))
+				l.keys, l.known = tableguard.SpaceRange(prefix), len(tableguard.SpacesOf(prefix))
 			}
 			if l.depth = l.known + depth; depth < 1 {
 				return usageError("--depth must be positive")
@@ -67,7 +68,7 @@ type tableLister struct {
 	keys tikvx.KeyRange
 	// known is the number of elements that all keys share, and depth that of the longest space to search.
 	known, depth int
-	tables       []*storedTable
+	tables       []*tableguard.Table
 	// listed has the records' spaces of tables.
 	listed map[string]bool
 }
@@ -81,7 +82,7 @@ func (l *tableLister) search(ctx context.Context) error {
 			return err
 		}
 		idle, idleInSpace = idle+1, idleInSpace+1
-		spaces := spacesOf(last)
+		spaces := tableguard.SpacesOf(last)
 		switch {
 		case len(l.tables) > found:
 			idle, idleInSpace = 0, 0
@@ -94,7 +95,7 @@ func (l *tableLister) search(ctx context.Context) error {
 		case idleInSpace == idleReadsOfSpace:
 			l.t.note("%s has many other keys, and was not searched to its end; give it as PREFIX to search it",
 				spaceName(space))
-			l.skip(spaceRange(space))
+			l.skip(tableguard.SpaceRange(space))
 		}
 	}
 	return nil
@@ -127,24 +128,24 @@ func (l *tableLister) readPage(ctx context.Context) (last []byte, _ error) {
 func (l *tableLister) visit(ctx context.Context, kv tikvx.KV) error {
 	l.skip(tikvx.SingleKey(kv.Key))
 	if len(l.tables) > 0 {
-		ranges := l.tables[len(l.tables)-1].ranges()
+		ranges := l.tables[len(l.tables)-1].Spaces
 		if i := slices.IndexFunc(ranges, func(r tikvx.KeyRange) bool { return r.Contains(kv.Key) }); i >= 0 {
 			l.skip(ranges[i])
 			return nil
 		}
 	}
-	if spaces := spacesOf(kv.Key); len(spaces) > l.depth {
-		l.skip(spaceRange(spaces[l.depth-1]))
+	if spaces := tableguard.SpacesOf(kv.Key); len(spaces) > l.depth {
+		l.skip(tableguard.SpaceRange(spaces[l.depth-1]))
 		return nil
 	}
 	if _, isCatalog := tableformat.ParseCatalog(kv.Value); !isCatalog && tableformat.DescribedTable(kv.Value) == "" {
 		return nil
 	}
-	f := newTableFinder(l.snapshot)
-	err := f.search(ctx, kv.Key)
-	for _, s := range f.tables {
-		if !l.listed[string(s.records)] && (bytes.Equal(s.parent, kv.Key) || bytes.Equal(s.records, kv.Key)) {
-			l.listed[string(s.records)], l.tables = true, append(l.tables, s)
+	f := tableguard.NewFinder(tableguard.GetterOf(l.snapshot.BatchGet))
+	err := f.Search(ctx, kv.Key)
+	for _, s := range f.Tables {
+		if !l.listed[string(s.Records)] && (bytes.Equal(s.Parent, kv.Key) || bytes.Equal(s.Records, kv.Key)) {
+			l.listed[string(s.Records)], l.tables = true, append(l.tables, s)
 		}
 	}
 	return err
@@ -171,9 +172,9 @@ func (l *tableLister) print(asJSON, isComplete bool) error {
 	}
 	out := tabwriter.NewWriter(l.t.out, 0, 0, 2, ' ', 0)
 	for i, s := range l.tables {
-		d, ok := tableformat.ParseDescription(s.description)
+		d, ok := tableformat.ParseDescription(s.Description)
 		_, isDefined := d.Keys[d.Table]
-		row := tableRow{s.name(), spaceName(s.records), len(s.catalog.Indexes), ok && isDefined}
+		row := tableRow{spaceName(s.Key()), spaceName(s.Records), len(s.Catalog.Indexes), ok && isDefined}
 		if asJSON {
 			if err := printJSON(l.t.out, row); err != nil {
 				return err

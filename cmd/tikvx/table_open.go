@@ -16,6 +16,7 @@ import (
 	"github.com/tikvx/tikvx/app/table"
 	"github.com/tikvx/tikvx/app/tuple"
 	"github.com/tikvx/tikvx/internal/tableformat"
+	"github.com/tikvx/tikvx/internal/tableguard"
 )
 
 // tableHelp explains the argument TABLE.
@@ -30,7 +31,7 @@ type document = json.RawMessage
 
 // openTable is a table with a description.
 type openTable struct {
-	*storedTable
+	*tableguard.Table
 	stored tableformat.Description
 	// spaces has the own keys of the records' space and of the listed indexes that are defined by fields, by their names.
 	// opaque names the other indexes.
@@ -47,7 +48,7 @@ func parseTableName(name, input string) ([]byte, error) {
 	if input != "" && !strings.ContainsAny(input, `("`) {
 		return tuple.New(input).Key(), nil
 	}
-	if key := keyOfSpace(input); key != nil {
+	if key := tableguard.KeyOfSpace(input); key != nil {
 		return key, nil
 	}
 	return nil, usageError(name + ` must be a word, or a tuple in single quotes for the shell: '("shop", "people")'`)
@@ -78,17 +79,17 @@ func (t *target) withTable(
 		o.db, o.snapshot = db, s
 		return explainTable(do(ctx, o))
 	}
-	return t.run(cmd, job{keys: spaceRange(space), timeoutPerCall: true, do: open})
+	return t.run(cmd, job{keys: tableguard.SpaceRange(space), timeoutPerCall: true, do: open})
 }
 
 // findTable returns the table whose parent, or whose records, have the given space, or nil.
-func findTable(ctx context.Context, r tikvx.Reader, space []byte) (*storedTable, error) {
-	f := newTableFinder(r)
-	if err := f.search(ctx, space); err != nil {
+func findTable(ctx context.Context, r tikvx.Reader, space []byte) (*tableguard.Table, error) {
+	f := tableguard.NewFinder(tableguard.GetterOf(r.BatchGet))
+	if err := f.Search(ctx, space); err != nil {
 		return nil, err
 	}
-	for _, s := range f.tables {
-		if bytes.Equal(s.parent, space) || bytes.Equal(s.records, space) {
+	for _, s := range f.Tables {
+		if bytes.Equal(s.Parent, space) || bytes.Equal(s.Records, space) {
 			return s, nil
 		}
 	}
@@ -104,19 +105,19 @@ func readTable(ctx context.Context, r tikvx.Reader, space []byte) (*openTable, e
 	if stored == nil {
 		return nil, absentError(spaceName(space) + ` is no table with a description; "tikvx table list" lists the tables`)
 	}
-	o := &openTable{storedTable: stored}
-	d, ok := tableformat.ParseDescription(o.description)
+	o := &openTable{Table: stored}
+	d, ok := tableformat.ParseDescription(o.Description)
 	switch _, isDefined := d.Keys[d.Table]; {
-	case o.description != nil && !ok:
+	case o.Description != nil && !ok:
 		return nil, errors.New("the description of " + o.name() + " has an unknown format; upgrade tikvx")
 	case !isDefined:
 		return nil, errors.New("the keys of " + o.name() + " are not described; " +
 			"declare the table with table.Define, and call Build")
 	}
-	o.stored, o.spaces = d, map[string][]byte{d.Table: o.records}
-	for _, name := range o.indexes() {
-		key, isUnique := keyOfSpace(name), d.Keys[name].Kind == tableformat.Unique
-		if d.Keys[name].IsFunction() || key == nil || isUnique != o.catalog.Indexes[name].Unique {
+	o.stored, o.spaces = d, map[string][]byte{d.Table: o.Records}
+	for _, name := range o.Indexes() {
+		key, isUnique := tableguard.KeyOfSpace(name), d.Keys[name].Kind == tableformat.Unique
+		if d.Keys[name].IsFunction() || key == nil || isUnique != o.Catalog.Indexes[name].Unique {
 			o.opaque = append(o.opaque, name)
 		} else {
 			o.spaces[name] = key
@@ -135,7 +136,7 @@ type declaredTable struct {
 
 // declare declares the table with some of its spaces, which include that of the records.
 func (o *openTable) declare(spaces map[string][]byte) (declaredTable, error) {
-	opening := &tableformat.Opening[*tikvx.Snapshot]{Key: o.parent, Value: o.description, Spaces: spaces}
+	opening := &tableformat.Opening[*tikvx.Snapshot]{Key: o.Parent, Value: o.Description, Spaces: spaces}
 	docs := table.Define[document](tuple.Space{}, table.ID(opening))
 	return declaredTable{docs, opening.CheckSample}, opening.Err
 }
@@ -193,30 +194,33 @@ type tableKey struct {
 	tableformat.Definition
 }
 
+// name returns the name of the table's parent space.
+func (o *openTable) name() string { return spaceName(o.Key()) }
+
 // indexName returns the name of an index that is given by its space, or by the string that its space adds to the
 // parent. argument identifies the input in errors.
-func (s *storedTable) indexName(argument, input string) (string, error) {
+func indexName(s *tableguard.Table, argument, input string) (string, error) {
 	space, err := parseTableName(argument, input)
 	switch {
 	case err != nil:
 		return "", err
 	case strings.Contains(input, "("):
 		return spaceName(space), nil
-	case s.parent == nil:
-		return "", usageError(s.name() + " is no table with a description, so " + argument +
+	case s.Parent == nil:
+		return "", usageError(spaceName(s.Key()) + " is no table with a description, so " + argument +
 			` must be the index's whole space, such as '("people", "year")'`)
 	}
-	return spaceName(slices.Concat(s.parent, space)), nil
+	return spaceName(slices.Concat(s.Parent, space)), nil
 }
 
 // id returns the key of the records.
 func (o *openTable) id() tableKey {
-	return tableKey{o.stored.Table, o.records, o.stored.Keys[o.stored.Table]}
+	return tableKey{o.stored.Table, o.Records, o.stored.Keys[o.stored.Table]}
 }
 
 // key returns the key that --index names, which can be that of the records.
 func (o *openTable) key(index string) (none tableKey, _ error) {
-	name, err := o.indexName("--index", index)
+	name, err := indexName(o.Table, "--index", index)
 	if err != nil {
 		return none, err
 	}

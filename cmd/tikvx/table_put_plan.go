@@ -73,7 +73,7 @@ func (o *openTable) planPut(ctx context.Context, t *target, records []*inputReco
 func (o *openTable) newPutPlanner() *putPlanner {
 	p := &putPlanner{openTable: o, byID: map[string]*inputRecord{}, holders: map[string]keyHolder{}}
 	var definitions []tableformat.Definition
-	for _, name := range o.indexes() {
+	for _, name := range o.Indexes() {
 		if d := o.stored.Keys[name]; d.Kind == tableformat.Unique {
 			p.unique = append(p.unique, tableKey{name, o.spaces[name], d})
 			definitions = append(definitions, d)

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+
+	"github.com/tikvx/tikvx/internal/tupletext"
 )
 
 // pathRoot matches what precedes the first backslash of a Windows path: a drive, . or .., a variable, or a server.
@@ -55,7 +57,7 @@ func WithoutPaths(word string) string {
 		if match == nil {
 			return word
 		}
-		c, rest, err := cutCharacter(nil, word[match[2]:])
+		c, rest, err := tupletext.CutCharacter(nil, word[match[2]:])
 		if err != nil {
 			return word
 		}

@@ -1,4 +1,6 @@
-package syntax
+// Package tupletext reads tuples from the text that package tuplecodec prints. The command line takes keys in that
+// notation, and a table's catalog names its indexes in it.
+package tupletext
 
 import (
 	"bytes"
@@ -9,23 +11,27 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/tikvx/tikvx/internal/tuplecodec"
 )
 
+// blanks may surround the elements of a tuple.
+const blanks = " \t"
+
 // tupleExample shows the notation of tuples in errors.
 const tupleExample = `("order", 7, 1.5, true, b"\x00")`
 
-// ParseTuple decodes a key that is written as a tuple, or as a quoted string that has the key's bytes. Empty input
+// Parse decodes a key that is written as a tuple, or as a quoted string that has the key's bytes. Empty input
 // is the empty key, as in all notations.
-func ParseTuple(input []byte) (key []byte, err error) {
+func Parse(input []byte) (key []byte, err error) {
 	rest := strings.TrimSpace(string(input))
 	switch {
 	case rest == "":
 	case rest[0] == '(':
-		key, rest, err = cutTuple(rest)
+		key, rest, err = CutTuple(rest)
 	case IsQuote(rest[0]):
-		key, rest, err = cutQuoted(nil, rest)
+		key, rest, err = CutQuoted(nil, rest)
 	default:
 		return nil, errors.New("neither a tuple such as " + tupleExample + " nor a quoted string")
 	}
@@ -40,12 +46,12 @@ func IsTuple(text []byte) bool {
 	if !bytes.HasPrefix(bytes.TrimSpace(text), []byte("(")) {
 		return false
 	}
-	_, err := ParseTuple(text)
+	_, err := Parse(text)
 	return err == nil
 }
 
-// cutTuple decodes the tuple at the start of text, which begins with "(".
-func cutTuple(text string) (key []byte, rest string, err error) {
+// CutTuple decodes the tuple at the start of text, which begins with "(".
+func CutTuple(text string) (key []byte, rest string, err error) {
 	rest = text[1:]
 	for n := 1; ; n++ {
 		rest = strings.TrimLeft(rest, blanks)
@@ -68,10 +74,10 @@ func cutTuple(text string) (key []byte, rest string, err error) {
 func cutElement(text string) (e tuplecodec.Element, rest string, err error) {
 	switch {
 	case text != "" && IsQuote(text[0]):
-		data, rest, err := cutQuoted(nil, text)
+		data, rest, err := CutQuoted(nil, text)
 		return tuplecodec.Element{Kind: tuplecodec.String, String: string(data)}, rest, err
 	case len(text) > 1 && text[0] == 'b' && IsQuote(text[1]):
-		data, rest, err := cutQuoted(nil, text[1:])
+		data, rest, err := CutQuoted(nil, text[1:])
 		return tuplecodec.Element{Kind: tuplecodec.Bytes, Bytes: data}, rest, err
 	case strings.HasPrefix(text, "time("):
 		instant, rest, closed := strings.Cut(text[len("time("):], ")")
@@ -115,4 +121,36 @@ func parseUnquotedElement(text string) (tuplecodec.Element, error) {
 		}
 	}
 	return tuplecodec.Element{}, errors.New(`not a "string", b"bytes", number, true, false, time(…) or uuid(…)`)
+}
+
+// CutCharacter decodes the character or escape at the start of text, and appends it to dst.
+func CutCharacter(dst []byte, text string) (_ []byte, rest string, _ error) {
+	r, multibyte, rest, err := strconv.UnquoteChar(text, 0)
+	switch {
+	case err == nil:
+	case strings.HasPrefix(text, `\'`), strings.HasPrefix(text, `\"`):
+		r, multibyte, rest = rune(text[1]), false, text[2:]
+	default:
+		return nil, "", fmt.Errorf(`invalid escape at %.4q; a backslash is written \\`, text)
+	}
+	if multibyte {
+		return utf8.AppendRune(dst, r), rest, nil
+	}
+	return append(dst, byte(r)), rest, nil
+}
+
+// IsQuote reports whether c begins a quoted string.
+func IsQuote(c byte) bool { return c == '"' || c == '\'' }
+
+// CutQuoted decodes the quoted, escaped string at the start of text, and appends it to dst.
+func CutQuoted(dst []byte, text string) (_ []byte, rest string, err error) {
+	for rest = text[1:]; rest != ""; {
+		if rest[0] == text[0] {
+			return dst, rest[1:], nil
+		}
+		if dst, rest, err = CutCharacter(dst, rest); err != nil {
+			return nil, "", err
+		}
+	}
+	return nil, "", fmt.Errorf("the closing %c is missing", text[0])
 }
