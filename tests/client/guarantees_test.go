@@ -103,7 +103,10 @@ var guarantees = []guarantee{
 	}},
 	{"Bounded memory", []string{"TestPipelinedBufferIsBounded"}},
 	{"Each change once", []string{"TestWatchYieldsEachChangeOnceInCommitOrder", "TestWatchSurvivesChangesOfTheCluster"}},
-	{"Resuming", []string{"TestWatchResumesInAnotherClient", "TestWatchBelowTheSafePointIsTooOld"}},
+	{"Resuming", []string{
+		"TestWatchResumesInAnotherClient", "TestWatchBelowTheSafePointIsTooOld",
+		"TestFollowThatResumesAcrossAFlashbackStartsOver",
+	}},
 	{"A current copy", []string{
 		"TestFollowSurvivesGCAndOutagesDuringItsSnapshot",
 		"TestFollowBacksOffIfEachCommitIsTooLarge",
@@ -140,6 +143,10 @@ var guarantees = []guarantee{
 	{"Indexes are exact", []string{
 		"app/table/TestCallsAgainstMap", "app/table/TestCallsDuringBuild", "app/table/TestDeploymentUnderFaults",
 		"app/table/TestSearchOldWriter", "app/table/TestLatePrewrite",
+	}},
+	{"Tables are restored whole", []string{
+		"app/dump/TestAPartOfATableIsNotRestored", "app/dump/TestRecordsDoNotComeBackWithoutTheirIndexes",
+		"app/dump/TestOverwriteDoesNotMixTwoStatesOfATable", "app/dump/TestAPartOfATableIsNotDeleted",
 	}},
 	{"Unique keys", []string{
 		"app/table/TestUniqueKeys", "app/table/TestSearchDuplicates", "app/table/TestBuildNamesDuplicates",
