@@ -153,6 +153,8 @@ type WaitFor struct {
 	Key             []byte
 	// ResourceGroupTag is the tag of the waiting request.
 	ResourceGroupTag []byte
+	// Mode is the lock that Txn asks for. It is known only in a [LockWaitInfoReply], and not from TiKV 8.5.
+	Mode LockMode
 }
 
 // CauseKind is the reason why a request got no response from its server.

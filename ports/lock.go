@@ -41,3 +41,21 @@ type Lock struct {
 func (l *Lock) Pessimistic() bool {
 	return l.Kind == KindPessimisticLock || l.Kind == KindSharedPessimisticLock
 }
+
+// LockMode is the lock that a waiting request asks for (deadlock.RequestedLockMode).
+type LockMode uint8
+
+// The modes of a lock request. LockModeUpgrade asks to turn the transaction's shared lock into an exclusive one.
+const (
+	LockModeUnknown LockMode = iota
+	LockModeShared
+	LockModeExclusive
+	LockModeUpgrade
+)
+
+// String implements [fmt.Stringer].
+func (m LockMode) String() string {
+	return nameOf(m, "LockMode", []string{
+		LockModeUnknown: "unknown", LockModeShared: "shared", LockModeExclusive: "exclusive", LockModeUpgrade: "upgrade",
+	})
+}

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -68,7 +69,7 @@ func TestQueuedReadersFollowTheFirstHolder(t *testing.T) {
 func TestUpgraderWaitsUntilItIsTheOnlyHolder(t *testing.T) {
 	s := sharedBy(t, 10, 11, 12)
 	gens := s.sendWaiters(asUpgrade(lockOf(10, "k")), asShared(lockOf(30, "k")))
-	require.Equal(t, []ports.Timestamp{11, 12, 10, 11, 12}, s.awaitedHolders())
+	require.Equal(t, []string{"upgrade 11", "upgrade 12", "shared 10", "shared 11", "shared 12"}, s.listedWaits())
 
 	k := []byte("k")
 	require.Equal(t, &ports.KeyError{Kind: ports.KeyUpgradeInFlight, Key: k, StartTS: 10, LockTS: 10},
@@ -89,13 +90,13 @@ func TestUpgraderWaitsUntilItIsTheOnlyHolder(t *testing.T) {
 	s.requireNoEdges()
 }
 
-// awaitedHolders returns the transactions that the requests at the first region's leader wait for.
-func (s *harness) awaitedHolders() (holders []ports.Timestamp) {
+// listedWaits returns the mode and the awaited holder of each wait at the first region's leader.
+func (s *harness) listedWaits() (list []string) {
 	leader, _ := s.w.regions.Ordered[0].Leading()
 	for _, wait := range s.w.server.Waits.At(s.w.store(leader.Store)).Info() {
-		holders = append(holders, wait.WaitForTxn)
+		list = append(list, fmt.Sprint(wait.Mode, " ", uint64(wait.WaitForTxn)))
 	}
-	return holders
+	return list
 }
 
 func TestUpgradersReservationEnds(t *testing.T) {

@@ -101,13 +101,10 @@ var adminCodecs = codecTable{
 			return &ports.LockWaitInfoRequest{}
 		}),
 		encodeReply: replyTo(func(fault *errorpb.Error, r *ports.LockWaitInfoReply) message {
-			return &kvrpcpb.GetLockWaitInfoResponse{RegionError: fault, Error: r.Text, Entries: waitsToProto(r.Waits)}
+			m := &kvrpcpb.GetLockWaitInfoResponse{RegionError: fault, Error: r.Text, Entries: waitsToProto(r.Waits)}
+			return withLockModes(m, r.Waits)
 		}),
-		decodeReply: replyFrom(nestedNone, "lock wait info reply", func(m *kvrpcpb.GetLockWaitInfoResponse) ports.Reply {
-			r := &ports.LockWaitInfoReply{Text: m.Error, Waits: waitsFromProto(m.Entries)}
-			r.Fault = regionErrorOrNil(m.RegionError)
-			return r
-		}),
+		decodeReply: decodeLockWaits,
 	},
 	ports.VerbStoreSafeTS: {
 		encodeRequest: requestTo(func(_ *Encoder, _ *kvrpcpb.Context, r *ports.StoreSafeTSRequest) message {
@@ -140,4 +137,15 @@ func rangeReplyFrom(verb ports.Verb) func(*Decoder, []byte) (ports.Reply, error)
 		r.Fault = regionErrorOrNil(m.RegionError)
 		return r
 	})
+}
+
+func decodeLockWaits(_ *Decoder, body []byte) (ports.Reply, error) {
+	var m kvrpcpb.GetLockWaitInfoResponse
+	if m.Unmarshal(body) != nil {
+		return nil, malformed("lock wait info reply")
+	}
+	r := &ports.LockWaitInfoReply{Text: m.Error, Waits: waitsFromProto(m.Entries)}
+	r.Fault = regionErrorOrNil(m.RegionError)
+	readLockModes(r.Waits, body)
+	return r, nil
 }

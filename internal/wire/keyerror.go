@@ -137,6 +137,7 @@ func keyErrorToProto(k *ports.KeyError) *kvrpcpb.KeyError {
 		e.Retryable = k.Text
 	case ports.KeyAbort:
 		e.Abort = k.Text
+	case ports.KeyUpgradeInFlight, ports.KeySecondUpgrader, ports.KeySharedLockLost: // see withUpgradeErrors
 	case ports.KeyErrorOther, ports.KeyErrorNone:
 	}
 	return e

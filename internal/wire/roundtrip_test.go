@@ -97,6 +97,8 @@ func fillKind(t *rapid.T, v reflect.Value, depth int) {
 				continue
 			case "Conflict", "Work": // the first follows from the text, and the second has its own test
 				continue
+			case "Mode": // kvproto drops it; see upgrade_test.go
+				continue
 			case "Owned": // describes the receiver's memory, and is not sent
 				continue
 			}
@@ -271,6 +273,9 @@ func TestDecoderAgreesWithKvproto(t *testing.T) {
 	}
 	rapid.Check(t, func(t *rapid.T) {
 		reply := drawReply(t)
+		if f := reply.Region(); f != nil && f.Kind == ports.FaultIncompatibleRequest {
+			f.Kind = ports.FaultOther // kvproto drops that variant
+		}
 		body := AppendReply(nil, reply)
 		m := reflect.New(responses[reply.Verb()]).Interface().(message)
 		require.NoError(t, m.Unmarshal(body))

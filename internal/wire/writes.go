@@ -95,12 +95,12 @@ var writeCodecs = codecTable{
 	},
 	ports.VerbPessimisticLock: {
 		encodeRequest: requestTo((*Encoder).pessimisticLockRequest),
-		decodeRequest: requestFrom(pessimisticLockFromProto),
+		decodeRequest: decodeLockRequest,
 		encodeReply: replyTo(func(fault *errorpb.Error, r *ports.PessimisticLockReply) message {
-			return &kvrpcpb.PessimisticLockResponse{
+			return withUpgradeErrors(&kvrpcpb.PessimisticLockResponse{
 				RegionError: fault, Errors: keyErrorsToProto(r.Errors), Values: r.Values, NotFounds: r.NotFounds,
 				Results: lockResultsToProto(r.Results),
-			}
+			}, r.Errors)
 		}),
 		decodeReply: (*Decoder).decodePessimisticLock,
 	},
@@ -175,10 +175,13 @@ func (e *Encoder) pessimisticLockRequest(c *kvrpcpb.Context, r *ports.Pessimisti
 	if r.ForceLock {
 		m.WakeUpMode = kvrpcpb.PessimisticLockWakeUpMode_WakeUpModeForceLock
 	}
+	if r.Upgrade {
+		return withUpgrade(m)
+	}
 	return m
 }
 
-func pessimisticLockFromProto(m *kvrpcpb.PessimisticLockRequest) ports.Request {
+func pessimisticLockFromProto(m *kvrpcpb.PessimisticLockRequest) *ports.PessimisticLockRequest {
 	return &ports.PessimisticLockRequest{
 		Mutations: mutationsFromProto(m.Mutations), Primary: m.PrimaryLock, StartTS: ports.Timestamp(m.StartVersion),
 		TTL: m.LockTtl, ForUpdateTS: ports.Timestamp(m.ForUpdateTs), IsFirstLock: m.IsFirstLock,
@@ -199,6 +202,7 @@ func (d *Decoder) decodePessimisticLock(body []byte) (ports.Reply, error) {
 	for _, e := range m.Errors {
 		r.Errors = append(r.Errors, keyErrorFromProto(e))
 	}
+	readUpgradeErrors(r.Errors, body)
 	r.Values, r.NotFounds = m.Values, m.NotFounds
 	for _, x := range m.Results {
 		r.Results = append(r.Results, ports.LockResult{

@@ -89,7 +89,8 @@ func TestLockWaitsReportsWaiterAndHolder(t *testing.T) {
 		task.Sleep(500 * time.Millisecond)
 		waits, err := db.Admin().LockWaits(ctx)
 		require.NoError(t, err)
-		require.Equal(t, []app.Wait{{Waiter: waiter, Holder: holder, Key: []byte("z")}}, waits)
+		require.Equal(t, []app.Wait{{Waiter: waiter, Holder: holder, Key: []byte("z"), Mode: ports.LockModeExclusive}},
+			waits)
 		require.NoError(t, tx.Rollback(ctx))
 		done++
 	})

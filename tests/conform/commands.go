@@ -209,7 +209,7 @@ func lock(a *args, kind ports.LockKind) ([]byte, ports.Request) {
 	req := &ports.PessimisticLockRequest{
 		Primary: a.primary(), StartTS: a.ts("start"), TTL: a.number("ttl", 100), ForUpdateTS: a.ts("for-update"),
 		WaitTimeout: -1, MinCommitTS: a.ts("min-commit"), ReturnValues: a.has("values"), CheckExistence: a.has("exists"),
-		LockOnlyIfExists: a.has("if-exists"), ForceLock: a.has("force"),
+		LockOnlyIfExists: a.has("if-exists"), ForceLock: a.has("force"), Upgrade: a.has("upgrade"),
 	}
 	if a.has("wait") {
 		req.WaitTimeout = int64(min(a.number("wait", 0), math.MaxInt64))

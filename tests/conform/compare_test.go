@@ -32,8 +32,9 @@ func TestRandomCommandsOnEqualTargets(t *testing.T) {
 // TestCrashingCommandIsNotSent checks that the other store receives only the commands before one that would crash it.
 func TestCrashingCommandIsNotSent(t *testing.T) {
 	sent := 0
-	c := conform.Comparison{Simulated: simulated(false), Other: func() (*conform.Target, func(), error) {
-		target, end, err := conform.Simulated(false)
+	release := func() (*conform.Target, func(), error) { return conform.SimulatedLike("8.5.7", false) }
+	c := conform.Comparison{Simulated: release, Other: func() (*conform.Target, func(), error) {
+		target, end, err := release()
 		target.Network = interceptor{target.Network, func(ports.Request) { sent++ }}
 		return target, end, err
 	}}

@@ -22,7 +22,7 @@ func play(t *testing.T, folder string, raw bool) {
 	require.NotEmpty(t, scripts)
 	for _, s := range scripts {
 		t.Run(path.Base(s.Name), func(t *testing.T) {
-			target, end, err := conform.Simulated(raw)
+			target, end, err := conform.SimulatedLike(s.Version(), raw)
 			require.NoError(t, err)
 			defer end()
 			played := s.Play(target)

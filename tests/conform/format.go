@@ -273,6 +273,10 @@ func writeKeyError(b *strings.Builder, err *ports.KeyError) {
 		fmt.Fprintf(b, "primary mismatch primary=%s\n", err.Lock.Primary)
 	case ports.KeyDeadlock:
 		writeDeadlock(b, err)
+	case ports.KeyUpgradeInFlight, ports.KeySecondUpgrader:
+		fmt.Fprintf(b, "%s key=%s owner=%s\n", err.Kind, err.Key, formatTS(err.LockTS))
+	case ports.KeySharedLockLost:
+		fmt.Fprintf(b, "shared lock lost key=%s\n", err.Key)
 	default:
 		fmt.Fprintf(b, "key error %d\n", err.Kind)
 	}

@@ -16,7 +16,7 @@ func TestScriptsPassWithShiftedTimestamps(t *testing.T) {
 		require.NoError(t, err)
 		for _, s := range scripts {
 			t.Run(path.Base(s.Name), func(t *testing.T) {
-				target, end, err := conform.Simulated(false)
+				target, end, err := conform.SimulatedLike(s.Version(), false)
 				require.NoError(t, err)
 				defer end()
 				require.Empty(t, s.Play(target.Moved(time.Hour)).Wrong)

@@ -128,7 +128,9 @@ func (p *player) format(sent *pending, a *args) string {
 	}
 	if r, ok := reply.(*ports.LockWaitInfoReply); ok {
 		// The order of the waits is unspecified.
-		slices.SortFunc(r.Waits, func(a, b ports.WaitFor) int { return cmp.Compare(a.Txn, b.Txn) })
+		slices.SortFunc(r.Waits, func(a, b ports.WaitFor) int {
+			return cmp.Or(cmp.Compare(a.Txn, b.Txn), cmp.Compare(a.WaitForTxn, b.WaitForTxn))
+		})
 	}
 	p.fields = shortenPadding(strings.ReplaceAll(formatFields(reply), a.prefix, ""))
 	return shortenPadding(strings.ReplaceAll(format(reply), a.prefix, ""))

@@ -119,16 +119,17 @@ func (d randomizer) mutation(t transaction, k string, kinds ...string) string {
 }
 
 func (d randomizer) lock(t transaction) string {
-	verb, keys, force := "lock", argument(d.keysOf(t)), ""
+	verb, keys, flag := "lock", argument(d.keysOf(t)), ""
 	switch {
 	case d.chance(15):
-		// A shared lock must not be its own primary.
-		verb, t.primary = "share-lock", "p"
+		verb, t.primary = "share-lock", d.oneOf(t.primary, "p")
+	case d.chance(15):
+		flag = " upgrade"
 	case d.chance(25):
-		keys, force = "("+d.key()+")", " force"
+		keys, flag = "("+d.key()+")", " force"
 	}
 	return fmt.Sprintf("%s start=%d for-update=%d primary=%s keys=%s%s", verb, t.start, t.forUpdate(d), t.primary, keys,
-		force) + d.maybe(40, "values") + d.maybe(20, "exists") + d.maybe(10, "absent") + d.maybe(10, "if-exists") +
+		flag) + d.maybe(40, "values") + d.maybe(20, "exists") + d.maybe(10, "absent") + d.maybe(10, "if-exists") +
 		d.maybe(20, "ttl=%d", d.IntN(40)) + d.maybe(15, "min-commit=%d", t.start+1+d.IntN(10))
 }
 

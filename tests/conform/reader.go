@@ -17,6 +17,15 @@ type Script struct {
 	steps []step
 }
 
+// Version returns the version of TiKV whose rules the script states: "8.5.7" if its name ends in "85", and otherwise
+// "" for master. See [SimulatedLike].
+func (s *Script) Version() string {
+	if strings.HasSuffix(s.Name, "85") {
+		return "8.5.7"
+	}
+	return ""
+}
+
 // step is one command.
 type step struct {
 	line     int

@@ -3,6 +3,7 @@ package conform_test
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -18,12 +19,17 @@ func TestRecorded(t *testing.T) {
 	}
 }
 
+// unrecorded lists the scripts whose responses are only derived from TiKV's source; see recorded/README.md.
+var unrecorded = []string{"store/shared", "store/sharedprimary", "store/sharedwait", "store/upgrade"}
+
 func TestEveryScriptIsRecorded(t *testing.T) {
 	scripts, err := filepath.Glob("testdata/*/*")
 	require.NoError(t, err)
 	require.NotEmpty(t, scripts)
 	for _, script := range scripts {
-		require.FileExists(t, strings.Replace(script, "testdata", "recorded", 1), "see recorded/README.md")
+		name := strings.TrimPrefix(filepath.ToSlash(script), "testdata/")
+		_, err := os.Stat(filepath.Join("recorded", name))
+		require.Equal(t, slices.Contains(unrecorded, name), err != nil, "%s: see recorded/README.md", name)
 	}
 }
 

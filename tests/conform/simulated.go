@@ -30,8 +30,13 @@ func Simulated(raw bool) (*Target, func(), error) { return SimulatedLike("", raw
 // of 8.5, and otherwise like TiKV's master branch.
 func SimulatedLike(version string, raw bool) (*Target, func(), error) {
 	config := Configuration(raw)
-	config.TiKV85 = strings.HasPrefix(strings.TrimPrefix(version, "v"), "8.5.")
+	config.TiKV85 = IsTiKV85(version)
 	return simulate(config)
+}
+
+// IsTiKV85 reports whether a store's version is a patch of 8.5.
+func IsTiKV85(version string) bool {
+	return strings.HasPrefix(strings.TrimPrefix(version, "v"), "8.5.")
 }
 
 // SimulatedFeed returns a cluster like the TiKV on which the scripts of the change feed were recorded.

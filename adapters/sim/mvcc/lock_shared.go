@@ -102,7 +102,8 @@ func (k *keyLock) writeShared(l *Lock) *ports.KeyError {
 	case own == nil && len(holders) >= limit:
 		return k.rejectFull("src/storage/mvcc/txn.rs:220", fmt.Sprintf("shared lock holder limit (%d) exceeded", limit))
 	case sharedSize(holders, l) > maxSharedBytes:
-		return k.rejectFull("src/storage/mvcc/txn.rs:248", fmt.Sprintf("encoded shared lock exceeds %d bytes", maxSharedBytes))
+		text := fmt.Sprintf("encoded shared lock exceeds %d bytes", maxSharedBytes)
+		return k.rejectFull("src/storage/mvcc/txn.rs:248", text)
 	}
 	k.batch.putShared(k.entry, l)
 	return nil

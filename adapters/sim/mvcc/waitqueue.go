@@ -107,8 +107,8 @@ func (q *WaitQueues) queue(key []byte) *waitQueue {
 
 // Release dequeues the waiters that a key's release wakes: the first waiter and, if it is shared, the shared waiters
 // directly behind it (pop_for_waking_up). If a woken waiter is not resumable and others remain, Release returns an
-// alarm for the caller to set. If an alarm is already pending, Release postpones it instead. A waiting upgrader has lost
-// its lock, and is dismissed (clear_admission_state_for_released_keys).
+// alarm for the caller to set. If an alarm is already pending, Release postpones it instead. A waiting upgrader has
+// lost its lock, and is dismissed (clear_admission_state_for_released_keys).
 func (q *WaitQueues) Release(r Release, now ports.Instant) (woken []Waiter, alarm Alarm) {
 	k := q.queues[string(r.Key)]
 	if k == nil {

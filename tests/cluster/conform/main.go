@@ -1,5 +1,6 @@
 // Command conform runs the scripts of tests/conform on the simulated cluster, which must also reproduce the recorded
-// responses of a real TiKV, and must respond to random commands over gRPC as it does in process.
+// responses of a real TiKV, and must respond to random commands over gRPC as it does in process. If
+// TIKV_SERVER and PD_SERVER give the paths of binaries, the command also plays the scripts on that real TiKV.
 //
 // With -tikv and -pd, the command instead starts a real TiKV from these binaries and compares it with the simulated
 // cluster using random commands. With -record or -record-feed, it records that TiKV's responses to scripts.
@@ -81,5 +82,10 @@ func run(ctx context.Context) (bool, error) {
 	random.print("over the wire")
 	fmt.Printf("conform: scripts=%d sim=%d/%[1]d truth=%[3]d/%d\n", simulated.scripts, simulated.passed, truth.passed,
 		truth.scripts)
-	return simulated.passed == simulated.scripts && truth.passed == truth.scripts && random.differences == 0, nil
+	ok := simulated.passed == simulated.scripts && truth.passed == truth.scripts && random.differences == 0
+	if !hasRealTiKV() {
+		return ok, nil
+	}
+	same, err := replay(ctx, root)
+	return ok && same, err
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/tikvx/tikvx/tests/conform"
 )
 
-// score accumulates the simulator's results for a set of scripts.
+// score accumulates the results of a set of scripts.
 type score struct {
 	scripts, passed, commands int
 }
@@ -19,22 +19,26 @@ func (s *score) play(folder string, raw bool) error {
 		return err
 	}
 	for _, script := range scripts {
-		target, end, err := conform.Simulated(raw)
+		target, end, err := conform.SimulatedLike(script.Version(), raw)
 		if err != nil {
 			return err
 		}
-		played := script.Play(target)
+		s.add(script.Play(target))
 		end()
-		s.scripts++
-		s.commands += played.Commands
-		if len(played.Wrong) == 0 {
-			s.passed++
-		}
-		for _, wrong := range played.Wrong {
-			fmt.Fprintln(os.Stderr, wrong)
-		}
 	}
 	return nil
+}
+
+// add counts a script, and prints its unexpected responses.
+func (s *score) add(played conform.Played) {
+	s.scripts++
+	s.commands += played.Commands
+	if len(played.Wrong) == 0 {
+		s.passed++
+	}
+	for _, wrong := range played.Wrong {
+		fmt.Fprintln(os.Stderr, wrong)
+	}
 }
 
 func (s *score) print(name string) {
