@@ -101,6 +101,7 @@ func coprocessorRequestFromProto(m *coprocessor.Request) ports.Request {
 	return r
 }
 
+// coprocessorReplyToProto converts a reply without its tasks, which [appendTaskReplies] adds.
 func coprocessorReplyToProto(fault *errorpb.Error, r *ports.CoprocessorReply) message {
 	m := &coprocessor.Response{
 		RegionError: fault, Data: r.Data, Locked: optionalLockToProto(r.Lock), OtherError: r.Text, IsCacheHit: r.CacheHit,
@@ -109,8 +110,13 @@ func coprocessorReplyToProto(fault *errorpb.Error, r *ports.CoprocessorReply) me
 	if r.Scanned != nil {
 		m.Range = &coprocessor.KeyRange{Start: r.Scanned.Start, End: r.Scanned.End}
 	}
-	for i := range r.Tasks {
-		t := &r.Tasks[i]
+	return m
+}
+
+// appendTaskReplies appends the replies of tasks to an encoded coprocessor reply.
+func appendTaskReplies(dst []byte, tasks []ports.CoprocessorTaskReply) []byte {
+	for i := range tasks {
+		t := &tasks[i]
 		reply := &coprocessor.StoreBatchTaskResponse{
 			TaskId: t.ID, Data: t.Data, Locked: optionalLockToProto(t.Lock), OtherError: t.Text,
 		}
@@ -120,9 +126,10 @@ func coprocessorReplyToProto(fault *errorpb.Error, r *ports.CoprocessorReply) me
 		if t.Work != (ports.Work{}) {
 			reply.ExecDetailsV2 = workToProto(&t.Work)
 		}
-		m.BatchResponses = append(m.BatchResponses, reply)
+		encoded := writeIncompatible(appendMessage(nil, reply), 0, fieldPlanRegionError, t.Fault)
+		dst = appendBytes(dst, fieldTaskReplies, encoded)
 	}
-	return m
+	return dst
 }
 
 func optionalLockToProto(l *ports.Lock) *kvrpcpb.LockInfo {
@@ -245,9 +252,11 @@ func decodeResultField(f *field, fault **ports.RegionFault, r *ports.Coprocessor
 		r.Data = f.bytes
 	case f.is(fieldPlanRegionError):
 		var hdr ports.ReplyHeader
-		err := setRegionError(&hdr, f.bytes)
+		if err := setRegionError(&hdr, f.bytes); err != nil {
+			return err
+		}
+		readIncompatible(hdr.Fault, f.bytes)
 		*fault = hdr.Fault
-		return err
 	case f.is(fieldPlanLock):
 		var info kvrpcpb.LockInfo
 		if !unmarshalNested(&info, nestedLock, f.bytes) {

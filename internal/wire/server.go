@@ -79,8 +79,13 @@ func headerFromProto(c *kvrpcpb.Context) ports.Header {
 
 // AppendReply appends an encoded reply to dst. It appends nothing if the reply is not a type of package ports.
 func AppendReply(dst []byte, reply ports.Reply) []byte {
-	if m := replyToProto(reply); m != nil {
-		return writeIncompatible(appendMessage(dst, m), len(dst), faultFieldOf(reply.Verb()), reply.Region())
+	m := replyToProto(reply)
+	if m == nil {
+		return dst
+	}
+	dst = writeIncompatible(appendMessage(dst, m), len(dst), faultFieldOf(reply.Verb()), reply.Region())
+	if r, ok := reply.(*ports.CoprocessorReply); ok {
+		dst = appendTaskReplies(dst, r.Tasks)
 	}
 	return dst
 }
