@@ -15,48 +15,69 @@ import (
 // encoder returns the value that stores a record.
 type encoder func(record any) ([]byte, error)
 
-// encodeWhole returns the value that stores a record, and the record as reads will return it. It rejects a record that
-// would not be read back. That includes one whose keys would differ, since nothing could find or delete its entries.
-func (t *engine) encodeWhole(record any) (value []byte, decoded any, err error) {
+// encoded is a record that is ready to be stored.
+type encoded struct {
+	value []byte
+	// keys has the record's keys in each declared index.
+	keys [][][]byte
+}
+
+// encodeWhole encodes a record that has the given key. It rejects a record that would not be read back. That includes
+// one whose keys would differ, since nothing could then find or delete its entries.
+func (t *engine) encodeWhole(key []byte, record any) (encoded, error) {
 	if t.encodeUpdate != nil {
 		// The kept text can differ from the record in a way that the encodings do not show, as an omitted -0 does.
-		if value, decoded, err = t.readBack(record, t.encodeUpdate); err == nil {
-			return value, decoded, nil
+		if e, err := t.readBack(key, record, t.encodeUpdate); err == nil {
+			return e, nil
 		}
 	}
-	return t.readBack(record, t.encode)
+	return t.readBack(key, record, t.encode)
 }
 
 // readBack is encodeWhole with one encoder.
-func (t *engine) readBack(record any, encode encoder) (value []byte, decoded any, err error) {
-	if value, err = encode(record); err != nil {
-		return nil, nil, unencodable(err)
+func (t *engine) readBack(key []byte, record any, encode encoder) (none encoded, _ error) {
+	value, err := encode(record)
+	if err != nil {
+		return none, unencodable(err)
 	}
-	if decoded, err = t.decode(value); err != nil {
-		return nil, nil, unencodable(err)
+	decoded, err := t.decode(value)
+	if err != nil {
+		return none, unencodable(err)
 	}
 	if !t.hasCodec {
 		if path, isLost := t.layouts.lost(reflect.ValueOf(record), reflect.ValueOf(decoded)); isLost {
-			return nil, nil, notReadBack(strings.TrimPrefix(path, "."))
+			return none, notReadBack(strings.TrimPrefix(path, "."))
 		}
 		if len(t.negativeZeros(record)) > 0 {
 			for _, v := range t.negativeZeros(decoded) { // the record itself shares memory with the caller's
 				v.SetFloat(0)
 			}
-			return t.readBack(decoded, encode)
+			return t.readBack(key, decoded, encode)
 		}
 	}
-	for _, ix := range t.withRecords() {
-		if !slices.EqualFunc(ix.keysOf(record), ix.keysOf(decoded), bytes.Equal) {
-			return nil, nil, misuse("record", "its key in %s changes when it is encoded and decoded; "+
-				"compute the key from what is stored", ix.name)
-		}
-		if path := ix.definition.NotText(func(i int) reflect.Value { return ix.field(record, i) }); path != "" {
-			return nil, nil, misuse("record", "its member %s is part of the key in %s, so it must be stored as a string",
-				path, ix.name)
+	if err := t.records.checkKeys(record, [][]byte{key}, t.records.keys(decoded)); err != nil {
+		return none, err
+	}
+	keys := make([][][]byte, len(t.indexes))
+	for i, ix := range t.indexes {
+		keys[i] = ix.keysOf(decoded)
+		if err := ix.checkKeys(record, ix.keysOf(record), keys[i]); err != nil {
+			return none, err
 		}
 	}
-	return value, decoded, nil
+	return encoded{value, keys}, nil
+}
+
+// checkKeys fails unless a record's keys are the same after it was read back, and follow from its JSON.
+func (ix index) checkKeys(record any, written, read [][]byte) error {
+	if !slices.EqualFunc(written, read, bytes.Equal) {
+		return misuse("record", "its key in %s changes when it is encoded and decoded; "+
+			"compute the key from what is stored", ix.name)
+	}
+	if path := ix.definition.NotText(func(i int) reflect.Value { return ix.field(record, i) }); path != "" {
+		return misuse("record", "its member %s is part of the key in %s, so it must be stored as a string", path, ix.name)
+	}
+	return nil
 }
 
 // negativeZeros returns the values of a record's indexed fields that are -0, which equals 0 but has another key. It
