@@ -111,10 +111,10 @@ func (f *queryFlags) selection(cmd *cobra.Command, k tableKey, values []string) 
 
 // narrow adds a bound on the field that follows values.
 func (s *selection) narrow(values []string, b queryBound) error {
-	if base := s.field.Type.Innermost(); base == tableformat.Time || base == "instant" {
+	if base := s.field.Type.Innermost(); base == tableformat.Time || base == tableformat.Instant {
 		at, ok := b.instant()
 		if !ok {
-			return usageError(s.field.Name + " must be a time such as 2030-12-31T23:59:59Z, or a date such as 2030-12-31")
+			return usageError(s.field.Path() + " must be a time such as 2030-12-31T23:59:59Z, or a date such as 2030-12-31")
 		}
 		s.times = append(s.times, timeBound{b, at})
 		b.value = at.Format(time.RFC3339Nano)
@@ -152,18 +152,14 @@ func (s *selection) scan(ctx context.Context, o *openTable, q table.Query) iter.
 	}
 }
 
-// admits reports whether a field has a time within all bounds. It can be a pointer to a time, or a slice of times.
+// admits reports whether a value of the field has a time within all bounds.
 func (s *selection) admits(field reflect.Value) bool {
-	field = reflect.Indirect(field)
-	if field.Kind() == reflect.Slice {
-		for _, element := range field.Seq2() {
-			if s.admits(element) {
-				return true
-			}
+	for value := range s.field.Values(field) {
+		at, _ := reflect.TypeAssert[time.Time](value)
+		isExcluded := slices.ContainsFunc(s.times, func(b timeBound) bool { return b.excludes(at) })
+		if !isExcluded && !(at.IsZero() && s.key.OmitZero) {
+			return true
 		}
-		return false
 	}
-	at, _ := reflect.TypeAssert[time.Time](field) // a record with a nil pointer has no key
-	isExcluded := slices.ContainsFunc(s.times, func(b timeBound) bool { return b.excludes(at) })
-	return !isExcluded && !(at.IsZero() && s.key.OmitZero)
+	return false
 }

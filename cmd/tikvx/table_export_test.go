@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"compress/gzip"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"testing"
@@ -87,4 +88,40 @@ func TestTableExportHasTheWholeID(t *testing.T) {
 	require.Equal(t, "0 "+want, o.try("", "table query revisions"))
 	o.match("table check revisions", "0 ")
 	require.Equal(t, "0 0 records added, 1 replaced\n", o.try(want, "table put revisions -"))
+}
+
+func TestTableExportWithOrdinaryFieldsAsKeys(t *testing.T) {
+	t.Parallel()
+	type visit struct {
+		Site struct {
+			Host netip.Addr `json:",omitzero"`
+			Port int        `json:",string,omitzero"`
+		} `json:",omitzero"`
+		Hash [2]byte `json:",omitzero"`
+		At   time.Time
+	}
+	o, space := newOperator(t, sim.Config{}), tuple.New("visits")
+	ids := tuple.Of4[string, int, []byte, time.Time](space.Sub("id"))
+	visits := table.Define[visit](space, table.ID(ids, "Site.Host", "Site.Port", "Hash", "At"))
+	v := visit{Hash: [2]byte{1, 2}, At: time.Date(2031, 5, 6, 7, 8, 9, 250_000, time.UTC)}
+	v.Site.Host, v.Site.Port = netip.IPv6Loopback(), 80
+	require.NoError(t, store(o, visits, v, visit{}))
+	const id = " ::1 80 [1,2] 2031-05-06T09:08:09.00025+02:00"
+	path := o.file("")
+	o.match(
+		"table get visits"+id, `0 {"Site":{"Host":"::1","Port":"80"}`, "table check visits", "0 ",
+		"table query visits -o '"+path+"'", "0 $", "table delete visits"+id, "0 $",
+		"table put visits --unchecked '@"+path+"'", "0 1 records added, 1 replaced\n$", "table get visits"+id, "0 ",
+	)
+}
+
+// A key of milliseconds is the same for two instants, and neither record may replace the other.
+func TestTablePutKeepsARecordOfAnotherInstant(t *testing.T) {
+	t.Parallel()
+	type reading struct{ At time.Time }
+	o, space := newOperator(t, sim.Config{}), tuple.New("readings")
+	readings := table.Define[reading](space, table.ID(tuple.Of1[int64](space.Sub("id")), "At"))
+	require.NoError(t, store(o, readings, reading{time.Date(2031, 5, 6, 7, 8, 9, 250_000, time.UTC)}))
+	o.refuses("table put readings '@"+o.file(`{"At":"2030-01-01T00:00:00Z"}`+"\n"+`{"At":"2031-05-06T07:08:09Z"}`)+"'",
+		"2 .*nothing was changed: line 2: ")
 }

@@ -80,6 +80,7 @@ type event struct {
 	At    time.Time
 	Seen  []time.Time
 	Until *time.Time
+	Last  struct{ At time.Time }
 }
 
 func TestTableBoundsSelectByTheRecordsOwnTimes(t *testing.T) {
@@ -87,14 +88,17 @@ func TestTableBoundsSelectByTheRecordsOwnTimes(t *testing.T) {
 	o, space := newOperator(t, sim.Config{}), tuple.New("events")
 	events := table.Define[event](space, table.ID(tuple.Of1[string](space.Sub("id")), "ID"),
 		table.On(tuple.Of1[int64](space.Sub("at")), "At"), table.On(tuple.Of1[int64](space.Sub("seen")), "Seen").OmitZero(),
-		table.On(tuple.Of1[int64](space.Sub("until")), "Until"))
+		table.On(tuple.Of1[int64](space.Sub("until")), "Until"),
+		table.On(tuple.Of1[time.Time](space.Sub("exact")), "Last.At"))
 	day := time.Date(2031, 5, 6, 0, 0, 0, 0, time.UTC)
 	for i, offset := range []time.Duration{
 		-time.Nanosecond, 0, 100 * time.Microsecond, 400 * time.Microsecond, 700 * time.Microsecond,
 		24*time.Hour - time.Nanosecond, 24 * time.Hour,
 	} {
 		at := day.Add(offset).In(time.FixedZone("", 7200))
-		require.NoError(t, store(o, events, event{string(rune('a' + i)), at, []time.Time{{}, at}, &at}))
+		e := event{ID: string(rune('a' + i)), At: at, Seen: []time.Time{{}, at}, Until: &at}
+		e.Last.At = at
+		require.NoError(t, store(o, events, e))
 	}
 	const d = "2031-05-06T00:00:00.0004Z"
 	for bounds, want := range map[string]string{
@@ -103,11 +107,12 @@ func TestTableBoundsSelectByTheRecordsOwnTimes(t *testing.T) {
 		"--after '2031-05-06 02:00:00+02:00' --to " + d: "c", "--through 9999-12-31": "abcdefg", "--after 9999-12-31": "",
 		"--from 2031-05-06 --through 2031-05-06": "bcdef", "--after 2031-05-06": "g", "--to 2031-05-06": "a",
 	} {
-		for _, index := range []string{"at", "seen", "until"} {
+		for _, index := range []string{"at", "seen", "until", "exact"} {
 			require.Equal(t, want, o.ids("table query events --index "+index+" "+bounds), "%s %s", index, bounds)
 		}
 	}
-	o.match("table count events --index at --after "+d, "0 3\n$",
+	require.Equal(t, "d", o.ids("table query events --index exact "+d))
+	o.match("table unlist events Last --yes", "2 .*first drop it", "table count events --index at --after "+d, "0 3\n$",
 		"table query events --index at --from 06.05.2031", "2 .*--from: At must be a time .* or a date",
 		"table query events --index at --from 2031-05-07 --to 2031-05-06", "2 .*end before")
 }

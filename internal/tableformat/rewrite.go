@@ -33,7 +33,7 @@ type Rewriter struct {
 func (d Description) Exporter() *Rewriter {
 	w := &Rewriter{members: d.Members, exports: true, omitted: map[string]bool{}}
 	for _, f := range d.Keys[d.Table].Fields {
-		w.id = append(w.id, f.Name)
+		w.id = append(w.id, f.Path())
 	}
 	return w
 }
