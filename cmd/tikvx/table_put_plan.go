@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/app/table"
@@ -14,6 +13,8 @@ import (
 
 // A transaction of "table put" ends after this many records, or bytes, unless further records exchange keys with them.
 const putBatchRecords, putBatchBytes = 256, 1 << 20
+
+func isFullBatch(records, size int) bool { return records >= putBatchRecords || size >= putBatchBytes }
 
 // putPlanner checks the records of a put against each other and against the table. It makes the writes in transactions
 // that it rolls back, so the rules are those of package table. Only the commit would find a unique key taken, so the
@@ -56,18 +57,28 @@ func (o *openTable) planPut(ctx context.Context, t *target, records []*inputReco
 	}
 	batches := cutBatches(donorsFirst(records))
 	for _, batch := range batches {
-		if !slices.ContainsFunc(batch, func(r *inputRecord) bool { return len(r.donors) > 0 }) {
-			continue
-		}
-		if err := p.rehearse(ctx, batch, func(*tikvx.Txn) error { return nil }); errors.Is(err, tikvx.ErrTooLarge) {
-			last := batch[len(batch)-1]
-			return nil, lineError(last.line, "the record exchanges unique keys with too many others for one transaction; "+
-				"first give some of them unused keys: %v", err)
-		} else if err != nil {
+		if err := p.checkSize(ctx, batch); err != nil {
 			return nil, err
 		}
 	}
 	return batches, nil
+}
+
+// checkSize fails if a cycle of donors has made a batch too large for a transaction.
+func (p *putPlanner) checkSize(ctx context.Context, batch []*inputRecord) error {
+	last, size := len(batch)-1, 0
+	for _, r := range batch[:last] {
+		size += len(r.doc)
+	}
+	if !isFullBatch(last, size) { // no cycle has extended it
+		return nil
+	}
+	err := p.rehearse(ctx, batch, func(*tikvx.Txn) error { return nil })
+	if errors.Is(err, tikvx.ErrTooLarge) {
+		return lineError(batch[last].line, "the record exchanges unique keys with too many others for one transaction; "+
+			"first give some of them unused keys: %v", err)
+	}
+	return err
 }
 
 func (o *openTable) newPutPlanner() *putPlanner {
@@ -206,8 +217,7 @@ func cutBatches(records []*inputRecord) (batches [][]*inputRecord) {
 		for _, donor := range r.donors {
 			lastDonor = max(lastDonor, positions[donor])
 		}
-		isFull := i+1-start >= putBatchRecords || size >= putBatchBytes
-		if isFull && lastDonor <= i || i == len(records)-1 {
+		if isFullBatch(i+1-start, size) && lastDonor <= i || i == len(records)-1 {
 			batches = append(batches, records[start:i+1])
 			start, size = i+1, 0
 		}

@@ -68,6 +68,13 @@ func TestTablePutChecksTheWholeInputFirst(t *testing.T) {
 		require.Regexp(t, "^2 tikvx: nothing was changed: line 258: .*"+want, o.try(good.String()+bad, "table put people -"))
 	}
 	require.Equal(t, before, o.data(tikvx.KeyRange{}))
+
+	// Only the commit notices this damage.
+	require.NoError(t, o.db.Update(t.Context(), func(_ context.Context, tx *tikvx.Txn) error {
+		return tx.Put(emails.Key("256"), personIDs.Key("256"))
+	}))
+	require.Regexp(t, `^5 tikvx: 256 of 257 records are stored \(256 records added, 0 replaced\), but .*unique index`,
+		o.try(good.String(), "table put people - --trust-description"))
 }
 
 type device struct {
