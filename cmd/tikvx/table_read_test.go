@@ -63,8 +63,6 @@ func TestTableCommandsAsPrinted(t *testing.T) {
 		require.Greater(t, len(lines), 10)
 		for _, m := range lines {
 			switch {
-			case strings.Contains(m[1], "--drop"):
-				continue
 			case strings.HasPrefix(m[1], "table get") && text == help: // the help sorts the commands by name
 				o.match("table put people '@"+path+"'", "0 ")
 			case strings.HasPrefix(m[1], "table drop-index"): // each text drops the same index
