@@ -166,7 +166,8 @@ func TestTablePutOfNumbersFromOtherTools(t *testing.T) {
 		Score float64
 	}
 	o, space := newOperator(t, sim.Config{}), tuple.New("posts")
-	posts := table.Define[post](space, table.ID(tuple.Of1[int64](space.Sub("id")), "ID"))
+	posts := table.Define[post](space, table.ID(tuple.Of1[int64](space.Sub("id")), "ID"),
+		table.On(tuple.Of1[float64](space.Sub("score")), "Score"))
 	require.NoError(t, store(o, posts, post{ID: 3}, post{ID: 1445078208190291969}))
 	for _, id := range []string{"1.445078208190292e18", "9007199254740992.0", "3.0000000000000000001", "1e-999999999"} {
 		o.match(`table put posts '{"ID":`+id+`}'`, `2 .*"ID" must be an integer`)
@@ -174,6 +175,7 @@ func TestTablePutOfNumbersFromOtherTools(t *testing.T) {
 	o.match(
 		`table put posts '{"ID":3.0, "Votes":{"a":[-0.0, 2.5E1, null]}, "Score":2.0}'`, "0 0 records added, 1 replaced\n$",
 		"table get posts 3", `0 {"ID":3,"Votes":{"a":\[0,25,null]},"Score":2.0}\n$`,
+		`table put posts '{"ID":3,"Score":-0.0}'`, "0 ", "table count posts --index score 0", "0 2\n$",
 		`table put posts '{"ID":1445078208190292000}'`, "0 1 records added, 0 replaced\n$",
 	)
 }

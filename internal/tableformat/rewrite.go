@@ -23,6 +23,8 @@ type Rewriter struct {
 	exports bool
 	id      []string
 	omitted map[string]bool
+	// indexed is set by [Description.Importer]. It has the paths of the fields that only indexes have.
+	indexed []string
 
 	in  jsontext.Decoder
 	out []byte
@@ -39,8 +41,19 @@ func (d Description) Exporter() *Rewriter {
 }
 
 // Importer returns a rewriter for records from other tools. It writes a whole number such as 3.0 as 3 where the
-// description has an integer, since the program's decoder rejects the fraction.
-func (d Description) Importer() *Rewriter { return &Rewriter{members: d.Members} }
+// description has an integer, since the program's decoder rejects the fraction. Like the program, it writes -0 as 0 in
+// an indexed field that is no part of the ID.
+func (d Description) Importer() *Rewriter {
+	w := &Rewriter{members: d.Members}
+	for _, definition := range d.Keys {
+		for _, f := range definition.Fields {
+			if !slices.Contains(d.Keys[d.Table].Fields, f) {
+				w.indexed = append(w.indexed, f.Path())
+			}
+		}
+	}
+	return w
+}
 
 // Omitted returns the sorted paths of the first members that the rewriter has omitted.
 func (w *Rewriter) Omitted() []string { return slices.Sorted(maps.Keys(w.omitted)) }
@@ -90,7 +103,7 @@ func (w *Rewriter) object(s *scope) {
 		name, _ := jsontext.AppendUnquote(nil, quoted) // it replaces invalid UTF-8, as the program's decoder does
 		w.beginMember(quoted)
 		m, isListed := s.find(string(name))
-		isNullID := mayHaveID && w.in.PeekKind() == 'n' && w.isInID(s.prefix+m.Name)
+		isNullID := mayHaveID && w.in.PeekKind() == 'n' && hasPath(w.id, s.prefix+m.Name)
 		w.value(s, m, m.Type)
 		switch {
 		case isListed && !isNullID:
@@ -143,6 +156,8 @@ func (w *Rewriter) value(s *scope, m Member, t Type) {
 		w.copyBracket()
 	case t.isInteger() && kind == '0' && !w.exports:
 		w.out = appendInteger(w.out, string(w.read()))
+	case t == "float64" && kind == '0' && hasPath(w.indexed, s.prefix+m.Name):
+		w.out = appendFloat(w.out, string(w.read()))
 	default:
 		out := bytes.NewBuffer(w.out)
 		_ = json.Compact(out, w.read()) // the record is valid
@@ -163,9 +178,17 @@ func appendInteger(dst []byte, number string) []byte {
 	return append(dst, number...)
 }
 
-// isInID reports whether the member at a path is a field of the ID, or encloses one.
-func (w *Rewriter) isInID(path string) bool {
-	return slices.ContainsFunc(w.id, func(field string) bool { return IsWithin(field, path) })
+// appendFloat appends a JSON number, without its sign if it is zero.
+func appendFloat(dst []byte, number string) []byte {
+	if f, err := strconv.ParseFloat(number, 64); err == nil && f == 0 {
+		number = strings.TrimPrefix(number, "-")
+	}
+	return append(dst, number...)
+}
+
+// hasPath reports whether the member at a path is one of the fields, or encloses one.
+func hasPath(fields []string, path string) bool {
+	return slices.ContainsFunc(fields, func(field string) bool { return IsWithin(field, path) })
 }
 
 // IsWithin reports whether a path is that of a member, or of one that the member encloses.
@@ -177,7 +200,7 @@ func IsWithin(path, member string) bool {
 // completeID appends the zero values of the scope's members that the ID needs, except for the given ones.
 func (w *Rewriter) completeID(s *scope, given []string) {
 	for _, m := range s.members {
-		if slices.Contains(given, m.Name) || !w.isInID(s.prefix+m.Name) {
+		if slices.Contains(given, m.Name) || !hasPath(w.id, s.prefix+m.Name) {
 			continue
 		}
 		name, _ := json.Marshal(m.Name) // a string cannot fail
