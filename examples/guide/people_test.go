@@ -88,8 +88,8 @@ func TestExamplesOfLockingRecordsFirst(t *testing.T) {
 	})
 }
 
-// Two people move to a city only if it is empty. That is write skew, which the conflict of first writes hides.
-func TestExamplesOfBuildingBeforeASimulatedTest(t *testing.T) {
+// Two people move to a city only if it is empty. That is write skew, which shows with and without Build.
+func TestExamplesOfWriteSkewInANewTable(t *testing.T) {
 	residents := func(build bool) (n int) {
 		simulate(t, func(w *simtest.World, db *tikvx.Client) {
 			if build {
@@ -112,7 +112,7 @@ func TestExamplesOfBuildingBeforeASimulatedTest(t *testing.T) {
 		})
 		return n
 	}
-	require.Equal(t, []int{1, 2}, []int{residents(false), residents(true)})
+	require.Equal(t, []int{2, 2}, []int{residents(false), residents(true)})
 }
 
 // The steps of the guide add an index, roll back and forward, and remove the index.

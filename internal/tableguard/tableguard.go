@@ -32,6 +32,11 @@ const (
 	Merge
 )
 
+// String returns the kind's name.
+func (k Kind) String() string {
+	return [...]string{OneKey: "one key", Remove: "remove", Restore: "restore", Import: "import", Merge: "merge"}[k]
+}
+
 // Write is a write of transactional keys that does not go through package table.
 type Write struct {
 	Kind  Kind
