@@ -273,8 +273,11 @@ func TestDecoderAgreesWithKvproto(t *testing.T) {
 	}
 	rapid.Check(t, func(t *rapid.T) {
 		reply := drawReply(t)
-		if f := reply.Region(); f != nil && f.Kind == ports.FaultIncompatibleRequest {
-			f.Kind = ports.FaultOther // kvproto drops that variant
+		keepToKvproto(reply.Region())
+		if r, ok := reply.(*ports.CoprocessorReply); ok {
+			for _, task := range r.Tasks {
+				keepToKvproto(task.Fault)
+			}
 		}
 		body := AppendReply(nil, reply)
 		m := reflect.New(responses[reply.Verb()]).Interface().(message)
@@ -288,6 +291,13 @@ func TestDecoderAgreesWithKvproto(t *testing.T) {
 		require.NoError(t, err)
 		requireSame(t, reply, got)
 	})
+}
+
+// keepToKvproto replaces the kind of region error that the pinned kvproto drops. f may be nil.
+func keepToKvproto(f *ports.RegionFault) {
+	if f != nil && f.Kind == ports.FaultIncompatibleRequest {
+		f.Kind = ports.FaultOther
+	}
 }
 
 // insertUnknown adds fields with unused numbers before and after the others.
