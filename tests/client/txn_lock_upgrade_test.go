@@ -280,7 +280,7 @@ func TestUpgradeOfALostLockAbortsTheTransaction(t *testing.T) {
 	}
 }
 
-// TiKV 8.5 would panic at the rollback of a shared primary, and ignore an upgrade. The transaction goes on without them.
+// TiKV 8.5 would panic at the rollback of a shared primary, and ignore an upgrade. A transaction can go on without.
 func TestTiKV85GetsNoSharedPrimaryAndNoUpgrade(t *testing.T) {
 	t.Parallel()
 	run(t, sim.Config{TiKV85: true}, func(w *simtest.World, db *app.Client) {

@@ -264,8 +264,8 @@ func (v *view) recordLock(o observation, options pessimistic.LockOptions, ts por
 	}
 }
 
-// recordUpgrade records that a call has locked a key exclusively. If the key's lock was shared, it is checked like a new
-// one. shown says whether the call has returned the key's value, and at is its [pessimistic.LockOptions].At.
+// recordUpgrade records that a call has locked a key exclusively. If the key's lock was shared, it is checked like a
+// new one. shown says whether the call has returned the key's value, and at is its [pessimistic.LockOptions].At.
 func (v *view) recordUpgrade(key string, shown bool, at ports.Timestamp, st *statement) {
 	i := slices.IndexFunc(v.shared, func(o observation) bool { return o.key == key })
 	if i < 0 || slices.Contains(v.upgraded, key) {
