@@ -93,7 +93,7 @@ func meaningOf(err, cause error) string {
 		errors.Is(err, context.DeadlineExceeded), tikvx.OutcomeOf(err), tikvx.Retryable(err))
 }
 
-// requireMethodsIgnoreCauses calls each method that takes a context, on a new receiver and with each cause.
+// requireMethodsIgnoreCauses calls each method with a context and a result, on a new receiver and with each cause.
 func requireMethodsIgnoreCauses(w *simtest.World, receiver func() any) {
 	values := []any{
 		[]byte("a"), [][]byte{[]byte("a")}, 1, int64(1), uint64(1), []uint64{1}, kv.NewLockCtx(1, 1, time.Now()),
@@ -123,7 +123,7 @@ func requireMethodsIgnoreCauses(w *simtest.World, receiver func() any) {
 	}
 	typ, cancelledCalls := reflect.TypeOf(receiver()), 0
 	for i := range typ.NumMethod() {
-		if m := typ.Method(i).Type; m.NumIn() < 2 || m.In(1) != reflect.TypeFor[context.Context]() {
+		if m := typ.Method(i).Type; m.NumIn() < 2 || m.NumOut() == 0 || m.In(1) != reflect.TypeFor[context.Context]() {
 			continue
 		}
 		plain := call(i, nil)

@@ -1,3 +1,5 @@
+//lint:file-ignore SA1019 the module keeps KVStore.GC for the programs that call it
+
 package clientgo_test
 
 import (

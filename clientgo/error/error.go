@@ -150,6 +150,28 @@ func (e ErrDeadlock) String() string {
 	return shown.String()
 }
 
+// ErrLockUpgradeConflict means that another holder of a shared lock is already upgrading it. Later lock calls and the
+// commit return the same error. Retry the transaction.
+type ErrLockUpgradeConflict struct {
+	Key     []byte `json:"-"`
+	StartTs uint64
+}
+
+func (e *ErrLockUpgradeConflict) Error() string {
+	return fmt.Sprintf("lock upgrade conflict { start_ts:%d reason:SecondUpgrader }", e.StartTs)
+}
+
+// ErrSharedLockLost means that the transaction no longer has a shared lock that it has tried to upgrade. Later lock
+// calls and the commit return the same error. Retry the transaction. Key is nil if the store did not name it.
+type ErrSharedLockLost struct {
+	Key     []byte `json:"-"`
+	StartTs uint64
+}
+
+func (e *ErrSharedLockLost) Error() string {
+	return fmt.Sprintf("shared lock lost { start_ts:%d }", e.StartTs)
+}
+
 // ErrGCTooEarly means that GC has passed the timestamp of a snapshot or transaction. A time that the client does not
 // know is zero.
 type ErrGCTooEarly struct{ TxnStartTS, GCSafePoint time.Time }

@@ -22,6 +22,12 @@ type LockCtx struct {
 	ReturnValues, CheckExistence bool
 	// LockOnlyIfExists leaves absent keys unlocked. It needs ReturnValues.
 	LockOnlyIfExists bool
+	// InShareMode makes a pessimistic lock call take shared locks, which need TiKV 8.5.6; see tikvx.Shared.
+	InShareMode bool
+	// AllowSharedLockUpgrade lets a call without InShareMode make the transaction's shared locks exclusive.
+	// AllowSharedLockPrimary lets a shared lock be the transaction's first pessimistic lock. After one successful shared
+	// call with AllowSharedLockPrimary, all calls may upgrade. Both need TiKV's master branch.
+	AllowSharedLockUpgrade, AllowSharedLockPrimary bool
 	// Values maps each key to its result. The lock call holds ValuesLock while it writes to the map.
 	Values     map[string]ReturnedValue
 	ValuesLock sync.Mutex

@@ -8,6 +8,8 @@ const (
 	InternalTxnMeta   = InternalTxnOthers
 	InternalTxnGC     = "gc"
 	InternalTxnStats  = "stats"
+
+	InternalTxnStoreCacheRefresh = "store_cache_refresh"
 )
 
 // Common values for [RequestSource.SetExplicitRequestSourceType].

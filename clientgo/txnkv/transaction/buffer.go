@@ -26,7 +26,7 @@ func (t *KVTxn) buffer() buffer {
 	switch {
 	case t.finished != nil:
 		return t.finished
-	case t.locking != nil:
+	case t.locking != nil, t.aborted != nil:
 		return t.mirror
 	case t.mirror != nil:
 		return pessimisticBuffer{t.mirror, t.tx}

@@ -91,6 +91,8 @@ func (t *KVTxn) prepareCommit(ctx context.Context, final commitSettings) error {
 		return t.refused
 	case t.startTS == math.MaxUint64 && t.tx.Len() > 0:
 		return errNoStartTS
+	case t.writesSharedKey():
+		return errSharedKeyWritten
 	}
 	t.label(final.attributes)
 	var opts []tikvx.TxnOption
@@ -114,8 +116,8 @@ func (t *KVTxn) prepareCommit(ctx context.Context, final commitSettings) error {
 // method.
 func (t *KVTxn) passOptimisticLocks(ctx context.Context) error {
 	var keys [][]byte
-	for key, pessimistic := range t.locked {
-		if !pessimistic {
+	for key, kind := range t.locked {
+		if kind == optimisticLock {
 			keys = append(keys, []byte(key))
 		}
 	}

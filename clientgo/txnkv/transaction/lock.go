@@ -2,6 +2,7 @@ package transaction
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -36,7 +37,11 @@ func (t *KVTxn) newForUpdateTS(ctx context.Context) (uint64, error) {
 
 // LockKeys locks keys until the transaction finishes. A pessimistic transaction waits for other holders, and gets a
 // write conflict if a key was written after call.ForUpdateTS; it can then repeat the call with a newer timestamp. An
-// optimistic transaction checks the keys for conflicts when it commits. A key keeps its first kind of lock.
+// optimistic transaction checks the keys for conflicts when it commits. A key keeps its first kind of lock, unless
+// the call upgrades a shared lock.
+//
+// With call.InShareMode, a pessimistic transaction takes shared locks. It must upgrade such a lock before it commits a
+// write of the key. On TiKV 8.5, an upgrade and a shared first lock fail with [tikvx.ErrUnsupported].
 func (t *KVTxn) LockKeys(ctx context.Context, call *kv.LockCtx, keys ...[]byte) error {
 	ctx, release := t.client.UntilClose(ctx)
 	defer release()
@@ -48,6 +53,9 @@ func (t *KVTxn) LockKeys(ctx context.Context, call *kv.LockCtx, keys ...[]byte) 
 		ctx = t.client.Context() // an optimistic lock is like a write, which has no context
 	}
 	err := t.begin(ctx)
+	if err == nil {
+		err = cmp.Or(t.aborted, t.checkSharedLocks(call, keys))
+	}
 	switch {
 	case err != nil || len(keys) == 0:
 	case t.startTS == math.MaxUint64:
@@ -58,7 +66,7 @@ func (t *KVTxn) LockKeys(ctx context.Context, call *kv.LockCtx, keys ...[]byte) 
 		err = t.lockPessimistic(ctx, call, keys)
 	default:
 		for _, key := range keys {
-			t.addLock(key, t.locked[string(key)])
+			t.addLock(key, optimisticLock)
 		}
 	}
 	return convert.Error(ctx, err)
@@ -94,12 +102,22 @@ func (t *KVTxn) awaitLockCall(ctx context.Context) error {
 	}
 }
 
+// lockKind is the kind of a key's lock. A key without a lock has the kind 0, and a lock only changes to a greater kind.
+type lockKind uint8
+
+const (
+	optimisticLock lockKind = iota + 1
+	sharedLock
+	exclusiveLock
+)
+
 // addLock records the lock of a key. The caller holds mu.
-func (t *KVTxn) addLock(key []byte, pessimistic bool) {
+func (t *KVTxn) addLock(key []byte, kind lockKind) {
 	if t.locked == nil {
-		t.locked, t.unwritten = map[string]bool{}, map[string]struct{}{}
+		t.locked, t.unwritten = map[string]lockKind{}, map[string]struct{}{}
 	}
-	t.locked[string(key)] = pessimistic
+	t.locked[string(key)] = max(t.locked[string(key)], kind)
+	t.hasPrimary = t.hasPrimary || kind != optimisticLock
 	if _, err := t.tx.Written(key); err != nil {
 		t.unwritten[string(key)] = struct{}{}
 	}
@@ -127,8 +145,9 @@ func (t *KVTxn) lockPessimistic(ctx context.Context, call *kv.LockCtx, keys [][]
 		}
 	}
 	results := make(map[string]kv.ReturnedValue, len(keys))
+	all := keys
 	keys = slices.DeleteFunc(slices.Clone(keys), func(key []byte) bool {
-		_, held := t.locked[string(key)]
+		held := t.locked[string(key)] != 0 && !t.upgrades(call, key)
 		if held && call.ReturnValues {
 			results[string(key)] = kv.ReturnedValue{AlreadyLocked: true}
 		}
@@ -141,7 +160,7 @@ func (t *KVTxn) lockPessimistic(ctx context.Context, call *kv.LockCtx, keys [][]
 	case t.finished != nil:
 		return tikverr.ErrInvalidTxn
 	case err != nil:
-		return err
+		return t.abortIfFatal(ctx, call, keys, err)
 	}
 	t.forUpdateTS = max(t.forUpdateTS, call.ForUpdateTS, t.startTS)
 	for _, key := range keys {
@@ -152,9 +171,15 @@ func (t *KVTxn) lockPessimistic(ctx context.Context, call *kv.LockCtx, keys [][]
 		if call.ReturnValues || call.CheckExistence {
 			results[string(key)] = kv.ReturnedValue{Value: value, Exists: err == nil}
 		}
-		if err == nil || !call.LockOnlyIfExists {
-			t.addLock(key, true)
+		switch {
+		case call.InShareMode:
+			t.addLock(key, sharedLock)
+		case err == nil || !call.LockOnlyIfExists:
+			t.addLock(key, exclusiveLock)
 		}
+	}
+	if allowsSharedPrimary(call) && slices.ContainsFunc(all, t.isShared) {
+		t.upgradesFreely = true
 	}
 	call.ValuesLock.Lock()
 	defer call.ValuesLock.Unlock()
@@ -219,8 +244,11 @@ func (t *KVTxn) acquire(ctx context.Context, call *kv.LockCtx, keys [][]byte) (t
 		}
 	}
 	opts := []tikvx.LockOption{nil, app.LockAt(tikvx.Timestamp(max(call.ForUpdateTS, t.startTS)))}
+	if call.InShareMode {
+		opts = append(opts, tikvx.Shared())
+	}
 	switch {
-	case call.LockOnlyIfExists:
+	case call.LockOnlyIfExists && !call.InShareMode:
 		opts = append(opts, tikvx.OnlyIfExists())
 	case call.ReturnValues:
 		opts = append(opts, tikvx.ReturnValues())

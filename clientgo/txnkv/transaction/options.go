@@ -21,6 +21,9 @@ func (t *KVTxn) SetEnableAsyncCommit(on bool) { set(t, &t.async, on) }
 // [tikvx.CausalConsistency].
 func (t *KVTxn) SetCausalConsistency(on bool) { set(t, &t.causal, on) }
 
+// DisableTxnFile does nothing, because this module has no file-based transactions.
+func (t *KVTxn) DisableTxnFile() {}
+
 // SetPriority sets the priority of later reads. It also applies to the transaction's locks and its commit, if it is
 // called before the first pessimistic lock call.
 func (t *KVTxn) SetPriority(p txnutil.Priority) {

@@ -41,12 +41,17 @@ type KVTxn struct {
 	tx *tikvx.Txn
 	// writeCount is the number of calls that have written. It tells an iterator that its copies are outdated.
 	writeCount atomic.Uint64
-	// refused is the first error of a write. It fails the commit.
+	// refused is the first error of a write, or aborted. It fails the commit.
 	refused error
-	// locked maps each locked key to whether its lock is pessimistic. Optimistic locks are passed to tx only at the
-	// commit. unwritten holds the locked keys that are not written.
-	locked    map[string]bool
+	// aborted is the error of a lock call that has ended the transaction. Later lock calls return it too.
+	aborted error
+	// locked maps each locked key to the kind of its lock. Optimistic locks are passed to tx only at the commit.
+	// unwritten holds the locked keys that are not written.
+	locked    map[string]lockKind
 	unwritten map[string]struct{}
+	// hasPrimary is set once a key has a pessimistic lock. upgradesFreely is set once a call with AllowSharedLockPrimary
+	// has a shared lock.
+	hasPrimary, upgradesFreely bool
 	// forUpdateTS is the greatest timestamp of a successful pessimistic lock call.
 	forUpdateTS uint64
 	// mirror is nil until the first pessimistic lock call has made tx pessimistic.

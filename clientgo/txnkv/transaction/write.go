@@ -68,7 +68,7 @@ func (t *KVTxn) write(key, value []byte) error {
 	switch {
 	case t.finished != nil:
 		return err
-	case err != nil:
+	case err != nil, t.aborted != nil: // an aborted transaction writes only to its mirror
 	case t.locking != nil:
 		t.locking.written = append(t.locking.written, string(key))
 	default:
