@@ -1,12 +1,13 @@
 // Package parity maps each test of client-go to the tests of this project that cover the same behaviour.
 //
-// upstream.tsv lists every test and benchmark of client-go at b75f6efa (August 2026) with the behaviour that it
-// verifies. ledger.tsv has the same rows in the same order, and gives each a status:
+// upstream.tsv lists every test and benchmark of client-go at bc42b92c (December 2026) with the behaviour that it
+// verifies, and the tests that were removed after August 2026. A behaviour that begins with "by its name: " only spells
+// out the test's name. ledger.tsv has the same rows in the same order, and gives each a status:
 //
 //	tested    our_test names the tests of the behaviour. note is empty, or begins with "differs: " (a deliberate
 //	          difference), "rest n/a: " or "rest declined: " (the note of that status, for a part of the test)
 //	n/a       the test is a suite runner, checks client-go's internals, or covers a feature that client-go has
-//	          deprecated; note says which
+//	          deprecated or removed; note says which
 //	declined  tikvx deliberately lacks the feature; note gives the reason, then "; instead: " and the alternative
 //
 // No row may wait for a missing feature: the feature is either built and tested, or declined.

@@ -12,7 +12,7 @@ import (
 
 func TestLedgerMatchesUpstream(t *testing.T) {
 	upstream, ledger := readTable(t, "upstream.tsv", upstreamHeader), readTable(t, "ledger.tsv", ledgerHeader)
-	require.Len(t, upstream, 699)
+	require.Len(t, upstream, 960)
 	for _, wrong := range checkLedger(upstream, ledger, checkForm) {
 		t.Error(wrong)
 	}
