@@ -44,7 +44,7 @@ func (s *Session) Commit(writes, assertions *buffer.Buffer) Action {
 		_, asserted := assertions.Get(k.key)
 		touched := writes.Commits(k.key) || asserted != buffer.Absent
 		if touched && !needsLock(k.key) || !touched && k.history != neverPrimary {
-			w := s.newTarget(k.key, false, !touched, writes)
+			w := s.newTarget(k.key, !touched && k.sharedPrimary && s.isSharable(k.key), !touched, writes)
 			w.onlyIfFormer, w.brief = k.state == unlocked, !touched
 			w.hasEntryRead = w.hasEntryRead && touched
 			c.targets = append(c.targets, w)

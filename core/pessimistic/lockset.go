@@ -49,6 +49,8 @@ type lockedKey struct {
 	mayHaveOrphan bool
 	// history says whether a store has known the key as the primary before its lock was released.
 	history primaryHistory
+	// sharedPrimary is set if the key's last request as the primary was for a shared lock.
+	sharedPrimary bool
 	// cleanup is the ID of a machine that may still lock or release the key; 0 if there is none.
 	cleanup int
 }

@@ -24,10 +24,11 @@ type upgrade struct {
 	checkedTS ports.Timestamp
 }
 
-// Upgraded returns the keys whose shared locks the transaction has tried to upgrade, and those of
-// [Session.NeverShare]. They are sorted and distinct.
+// Upgraded returns the keys whose shared locks the transaction has tried to upgrade, and the keys of
+// [Session.NeverShare] that it has got. They are sorted and distinct. The other keys of NeverShare are left out, since
+// the commits of other holders may conflict with each exclusive lock, which the next run may not even need.
 func (s *Session) Upgraded() [][]byte {
-	keys := slices.Clone(s.neverShared)
+	keys := slices.DeleteFunc(slices.Clone(s.neverShared), func(key []byte) bool { return !s.Granted(key) })
 	for _, k := range s.locks.all {
 		if k.upgrade.ts != 0 {
 			keys = append(keys, k.key)
@@ -41,14 +42,14 @@ func (s *Session) Upgraded() [][]byte {
 // must precede the first call.
 func (s *Session) NeverShare(keys [][]byte) { s.neverShared = keys }
 
-// isSharable reports whether a key may get a shared lock. A former primary may not: on TiKV 8.5 a rollback of that key
-// leaves shared locks in place, so the commit would not notice the rollback.
+// isSharable reports whether a key may get a shared lock. A former primary may only if its lock was shared, which
+// rules out TiKV 8.5. There a rollback of that key leaves shared locks in place, so the commit would not notice it.
 func (s *Session) isSharable(key []byte) bool {
 	if _, found := slices.BinarySearchFunc(s.neverShared, key, bytes.Compare); found {
 		return false
 	}
 	k := s.locks.keys[string(key)]
-	return k == nil || k.shared || k.state == unlocked && k.history == neverPrimary
+	return k == nil || k.shared || k.state == unlocked && (k.history == neverPrimary || k.sharedPrimary)
 }
 
 // upgradeLocks requests the upgrade of the next group of keys. Upgrades precede the call's other requests, so that a

@@ -13,6 +13,9 @@ import (
 type escalation struct {
 	// moves counts the timestamps that were fetched because of write conflicts, up to movesBeforeForce.
 	moves uint8
+	// woken is set, with MayForce only, once a request was woken from a lock wait. A call that is woken again has been
+	// overtaken, which counts like a write conflict: holders that roll back leave no version, but can starve it too.
+	woken bool
 	// singles is the number of keys that are still to be requested one at a time, because their batches have conflicted.
 	singles int
 	// last is the write conflict that caused the last retry, or nil if a lock caused it. It is used only to describe a
@@ -48,6 +51,7 @@ func (e *escalation) onConflict(b *fanout.Batch, conflict *ports.KeyError) {
 
 func (e *escalation) fingerprint(h *sm.Hash) {
 	h.Uint(uint64(e.moves))
+	h.Bool(e.woken)
 	h.Int(e.singles)
 }
 

@@ -79,7 +79,7 @@ func (a *Acquire) requestSingly(i int) {
 }
 
 // onUpgradeBlocked handles the locks that have blocked worker i's upgrade. It returns those to resolve, or nil if it
-// has handled the batch. The transaction's own lock is not among them, since the resolver would remove it as a leftover.
+// has handled the batch. The transaction's own lock is left out, since the resolver would remove it as a leftover.
 func (a *Acquire) onUpgradeBlocked(
 	env *sm.Env, now ports.Instant, i int, met ports.Lock, out *sm.Effects,
 ) []ports.Lock {

@@ -74,6 +74,44 @@ func TestWriterDoesNotStarveBehindSharedLocks(t *testing.T) {
 	}
 }
 
+// Readers that roll back leave no record. They are nearer to the store than the writer, or share its second key while
+// it waits for the first.
+func TestWriterDoesNotStarveBehindReadersThatRollBack(t *testing.T) {
+	t.Parallel()
+	for _, release := range []bool{false, true} {
+		for _, keys := range [][]string{{"a"}, {"a", "b"}} {
+			run(t, sim.Config{TiKV85: release}, func(w *simtest.World, db *app.Client) {
+				stopped := false
+				for i := range 3 * len(keys) {
+					name := fmt.Sprint("reader", i)
+					reader := w.Client(name)
+					w.Go(name, func(ctx context.Context) error {
+						time.Sleep(time.Duration(i) * 50 * time.Millisecond)
+						for !stopped {
+							tx := beginLocking(w, reader, name)
+							w.NoErr(errorOf(tx.Lock(ctx, keyList(keys[i%len(keys)]), app.Shared())))
+							time.Sleep(300 * time.Millisecond)
+							w.NoErr(tx.Rollback(ctx))
+						}
+						return nil
+					})
+				}
+				w.Intercept(ports.VerbPessimisticLock, func(x *sim.Exchange) {
+					if x.Client == "client" {
+						x.Delay(10 * time.Millisecond)
+					}
+				})
+				time.Sleep(time.Second)
+				began := time.Now()
+				w.NoErr(finishTxn(w, beginLocking(w, db, keys...), nil))
+				require.Less(w, time.Since(began), 4*time.Second, keys)
+				stopped = true
+				w.Wait()
+			})
+		}
+	}
+}
+
 // Once the writer has given up, readers are let in within one lock wait.
 func TestWriterThatGivesUpLetsReadersIn(t *testing.T) {
 	t.Parallel()

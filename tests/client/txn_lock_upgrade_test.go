@@ -198,6 +198,45 @@ func TestUpgradersAreRetriedWithAnExclusiveLock(t *testing.T) {
 	}
 }
 
+// The function reads before it shares a key whose other holders keep committing, so its first upgrade is a conflict.
+func TestRetryAfterAnUpgradeCommits(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		option       app.TxnOption
+		writes, runs int
+	}{"serializable": {app.Serializable(), 2, 2}, "no longer written": {app.Pessimistic(), 1, 3}} {
+		run(t, sim.Config{}, func(w *simtest.World, db *app.Client) {
+			stop, runs := keepShared(w, 300*time.Millisecond), 0
+			w.NoErr(db.Update(w.Context(), func(ctx context.Context, tx *app.Txn) error {
+				w.NoErr(errorOf(tx.BatchGet(ctx, keyList("x"))))
+				runs++
+				if _, err := tx.Lock(ctx, parent, app.Shared()); err != nil || runs > c.writes {
+					return err
+				}
+				return tx.Put(parent[0], b("1"))
+			}, app.Pessimistic(), c.option))
+			stop()
+			require.Equal(w, c.runs, runs, name)
+		})
+	}
+}
+
+// The commit locks a released primary again. If that lock was shared, it does not wait for the other holders.
+func TestReleasedSharedPrimaryStaysShared(t *testing.T) {
+	t.Parallel()
+	for _, again := range []bool{false, true} {
+		runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
+			holder, tx := beginSharing(w, db, "a"), beginLocking(w, db)
+			w.NoErr(lock(ctx, holder, "z"))
+			require.ErrorIs(w, errorOf(tx.Lock(ctx, keyList("a", "z"), app.Shared(), app.NoWait())), app.ErrLocked)
+			if again {
+				w.NoErr(errorOf(tx.Lock(ctx, keyList("a"), app.Shared(), app.NoWait())))
+			}
+			w.NoErr(errors.Join(finishTxn(w, tx, tx.Put(b("own"), b("1"))), finishTxn(w, holder, nil)))
+		})
+	}
+}
+
 // The first upgrader waits for the second one, which therefore must not go on.
 func TestSecondUpgraderEndsItsTransaction(t *testing.T) {
 	t.Parallel()

@@ -173,10 +173,13 @@ func upgradeScenarios() []ruleScenario {
 	unwritten := program("unwritten", Share.on("c"), TryLock.on("c"), Write.on("")).goingOn()
 	rerun := program("rerun", Share.on("c"), begin, Get.on("a"), Guard.on("c"), end, Write.on("c"))
 	undone := program("undone", Share.on("c"), Get.on("a"), begin, Lock.on("c"), fail, Write.on("c"))
+	operator := program("operator", Abort.on("c"))
+	givesUp := program("gives up", Share.on("c"), Lock.on("a"), Write.on("a")).goingOn()
 	return []ruleScenario{
+		inOneRegion("shared primary given up, and operator", "c", givesUp, operator).with(Cancel).lossy(),
 		inTwoRegions("shared primary, and writer", "c", child, writer("a")).with(Crash, Expire).lossy(),
 		inOneRegion("shared primary, kept alive, and writer", "c", kept, writer("c")),
-		inOneRegion("shared primary, and operator", "c", child, program("operator", Abort.on("c"))),
+		inOneRegion("shared primary, and operator", "c", child, operator),
 		inOneRegion("upgrade, and writer", "c", increment, writer("c")).with(Lose, Expire).lossy(),
 		inOneRegion("upgrade, two upgraders", "c", increment, increment),
 		inOneRegion("upgrade, causal commit", "c", causal, child),
