@@ -13,9 +13,8 @@ import (
 type escalation struct {
 	// moves counts the timestamps that were fetched because of write conflicts, up to movesBeforeForce.
 	moves uint8
-	// woken is set, with MayForce only, once a request was woken from a lock wait. A call that is woken again has been
-	// overtaken, which counts like a write conflict: holders that roll back leave no version, but can starve it too.
-	woken bool
+	// wakes counts, with MayForce only, how often a request was woken without a newer version, up to wakesBeforeForce.
+	wakes uint8
 	// singles is the number of keys that are still to be requested one at a time, because their batches have conflicted.
 	singles int
 	// last is the write conflict that caused the last retry, or nil if a lock caused it. It is used only to describe a
@@ -41,6 +40,29 @@ func (e *escalation) onMove(p *AcquireParams) {
 	}
 }
 
+// wakesBeforeForce is the number of wake-ups after which a call forces its requests, if a shared lock still blocks it.
+// Holders that roll back leave no version, and new ones can take a free key before each retry arrives.
+const wakesBeforeForce = 2
+
+// onWake records that a request was woken from a lock wait. A wake-up does not name the lock, so the call then sends
+// one request that does not wait.
+func (e *escalation) onWake(p *AcquireParams) {
+	if p.MayForce && !e.isOvertaken() {
+		e.wakes++
+		p.Probe = p.Probe || e.isOvertaken()
+	}
+}
+
+func (e *escalation) isOvertaken() bool { return e.wakes == wakesBeforeForce }
+
+// requestSingly frees worker i, and requests the keys of its batch one at a time.
+func (a *Acquire) requestSingly(i int) {
+	b := &a.fan.Worker(i).Batch
+	a.escalation.singles += len(b.Keys)
+	b.Region = ports.RegionVersion{} // regroup without invalidating the region
+	a.fan.Regroup(i)
+}
+
 // onConflict records that a batch has met a newer version, and will be retried.
 func (e *escalation) onConflict(b *fanout.Batch, conflict *ports.KeyError) {
 	e.last = conflict.Clone()
@@ -51,7 +73,7 @@ func (e *escalation) onConflict(b *fanout.Batch, conflict *ports.KeyError) {
 
 func (e *escalation) fingerprint(h *sm.Hash) {
 	h.Uint(uint64(e.moves))
-	h.Bool(e.woken)
+	h.Uint(uint64(e.wakes))
 	h.Int(e.singles)
 }
 

@@ -70,14 +70,6 @@ func (a *Acquire) onNewestRecord(i int, errs []ports.KeyError) {
 	}
 }
 
-// requestSingly frees worker i, and requests the keys of its batch one at a time.
-func (a *Acquire) requestSingly(i int) {
-	b := &a.fan.Worker(i).Batch
-	a.escalation.singles += len(b.Keys)
-	b.Region = ports.RegionVersion{} // regroup without invalidating the region
-	a.fan.Regroup(i)
-}
-
 // onUpgradeBlocked handles the locks that have blocked worker i's upgrade. It returns those to resolve, or nil if it
 // has handled the batch. The transaction's own lock is left out, since the resolver would remove it as a leftover.
 func (a *Acquire) onUpgradeBlocked(
