@@ -162,7 +162,7 @@ func (w *Watch) stepFlashbacks(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		return
 	case !c.fallback.Done():
 		c.fallback.Step(env, ev, out)
-	case ev.Tok.Gen != c.gen:
+	case ev.Tok.Gen != c.gen, ev.Kind != ports.EventPlaced && ev.Kind != ports.EventRefused:
 		return
 	case gc.FallsBack(ports.AdminGCState, ev):
 		c.fallback.Start(env, ev.Now, barriersRequest(), ev.Now.Add(max(stepTimeout, env.Knobs.PDTimeout)), out)
