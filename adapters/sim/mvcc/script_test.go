@@ -47,9 +47,7 @@ func (s *script) run(_ *testing.T, d *datadriven.TestData) string {
 		s.e.ReplicateLocks(s.extent())
 		return "ok"
 	case "scan-lock":
-		var reply ports.ScanLockReply
-		s.e.ScanLock(&ports.ScanLockRequest{MaxTS: s.ts("max"), Limit: uint32(s.number("limit"))}, Extent{}, &reply)
-		return describeLocks(reply.Locks)
+		return s.scanLock()
 	case "check-secondaries":
 		var reply ports.CheckSecondaryLocksReply
 		s.e.CheckSecondaryLocks(&ports.CheckSecondaryLocksRequest{Keys: s.keys("keys"), StartTS: s.ts("start")}, &reply)
@@ -73,12 +71,7 @@ func (s *script) run(_ *testing.T, d *datadriven.TestData) string {
 		s.e.ResolveLock(req, s.extent(), &reply)
 		return formatResult("ok", reply.Err)
 	case "heartbeat":
-		var reply ports.TxnHeartBeatReply
-		s.e.TxnHeartBeat(&ports.TxnHeartBeatRequest{
-			Primary: s.key("primary"), StartTS: s.ts("start"), AdviseLockTTL: uint64(s.number("ttl")),
-			MinCommitTS: s.ts("min"),
-		}, &reply)
-		return formatResult(fmt.Sprintf("ttl %d", reply.TTL), reply.Err)
+		return s.heartbeat()
 	case "release":
 		s.e.PessimisticRollback(&ports.PessimisticRollbackRequest{
 			Keys: s.keys("keys"), StartTS: s.ts("start"), ForUpdateTS: s.ts("for-update"),
@@ -99,6 +92,21 @@ func (s *script) run(_ *testing.T, d *datadriven.TestData) string {
 	}
 	d.Fatalf(s.t, "no command %q", d.Cmd)
 	return ""
+}
+
+func (s *script) scanLock() string {
+	var reply ports.ScanLockReply
+	s.e.ScanLock(&ports.ScanLockRequest{MaxTS: s.ts("max"), Limit: uint32(s.number("limit"))}, Extent{}, &reply)
+	return describeLocks(reply.Locks)
+}
+
+func (s *script) heartbeat() string {
+	var reply ports.TxnHeartBeatReply
+	s.e.TxnHeartBeat(&ports.TxnHeartBeatRequest{
+		Primary: s.key("primary"), StartTS: s.ts("start"), AdviseLockTTL: uint64(s.number("ttl")),
+		MinCommitTS: s.ts("min"),
+	}, &reply)
+	return formatResult(fmt.Sprintf("ttl %d", reply.TTL), reply.Err)
 }
 
 func (s *script) text(name string) string {

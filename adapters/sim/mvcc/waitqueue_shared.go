@@ -2,6 +2,7 @@ package mvcc
 
 import (
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/tikvx/tikvx/ports"
@@ -34,6 +35,15 @@ const (
 	LockLost
 	QueueFull
 )
+
+// String implements [fmt.Stringer].
+func (r DismissalReason) String() string {
+	names := [...]string{MayRetry: "may retry", LockLost: "lock lost", QueueFull: "queue full"}
+	if int(r) < len(names) {
+		return names[r]
+	}
+	return "DismissalReason(" + strconv.Itoa(int(r)) + ")"
+}
 
 // Dismissed returns the waiters that were dismissed since the last call. The caller must respond to them.
 func (q *WaitQueues) Dismissed() []Dismissal {
