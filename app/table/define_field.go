@@ -81,6 +81,8 @@ func describeField(f storedField, element reflect.Type) (field tableformat.Field
 	switch wanted := field.Type.Innermost(); {
 	case field.Type == "":
 		fault = fmt.Sprintf("has the type %v, or JSON options, that no key can have; use an index with a function", f.Type)
+	case field.Form == tableformat.Text && isUnsortedTime(base, field.Zero):
+		fault = "is a time whose text does not sort by time; make it a time.Time, or use an index with a function"
 	case field.Form == tableformat.Text && element != reflect.TypeFor[string](): // a named string need not be its text
 		fault = fmt.Sprintf("is stored as text, so its element must be a string, not %v", element)
 	case wanted == tableformat.Time && tableformat.ScalarType(element) != "int64":
@@ -99,4 +101,19 @@ func zeroText(t reflect.Type) (zero string, isText bool) {
 		return zero, isText
 	}
 	return "", encodesText(reflect.PointerTo(t)) && !encodesJSON(reflect.PointerTo(t))
+}
+
+// isUnsortedTime reports whether a type is stored as the text of a time, and a later time can have a smaller text. zero
+// is the text of its zero value.
+func isUnsortedTime(t reflect.Type, zero string) bool {
+	if _, err := time.Parse(time.RFC3339, zero); err != nil {
+		return false
+	}
+	var texts []string
+	for _, ascending := range []string{"13:00:00+02:00", "12:00:00Z", "12:00:00.5Z"} {
+		if v := reflect.New(t).Interface(); json.Unmarshal([]byte(`"2031-05-06T`+ascending+`"`), v) == nil {
+			texts = append(texts, string(tryEncode(v)))
+		}
+	}
+	return !slices.IsSorted(texts)
 }

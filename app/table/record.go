@@ -25,13 +25,18 @@ type encoded struct {
 // encodeWhole encodes a record that has the given key. It rejects a record that would not be read back. That includes
 // one whose keys would differ, since nothing could then find or delete its entries.
 func (t *engine) encodeWhole(key []byte, record any) (encoded, error) {
-	if t.encodeUpdate != nil {
+	old := t.updated
+	if old != nil && old.before != nil {
 		// The kept text can differ from the record in a way that the encodings do not show, as an omitted -0 does.
-		if e, err := t.readBack(key, record, t.encodeUpdate); err == nil {
+		if e, err := t.readBack(key, record, t.encodeMerged); err == nil && !old.isRoundedIn(e.value) {
 			return e, nil
 		}
 	}
-	return t.readBack(key, record, t.encode)
+	e, err := t.readBack(key, record, t.encode)
+	if err == nil && old != nil && (old.isRoundedIn(e.value) || old.misreadings().areIn(e.value)) {
+		return encoded{}, misreadValue()
+	}
+	return e, err
 }
 
 // readBack is encodeWhole with one encoder.
@@ -45,7 +50,8 @@ func (t *engine) readBack(key []byte, record any, encode encoder) (none encoded,
 		return none, unencodable(err)
 	}
 	if !t.hasCodec {
-		if path, isLost := t.layouts.lost(reflect.ValueOf(record), reflect.ValueOf(decoded)); isLost {
+		c := comparison{layouts: t.layouts}
+		if path, isLost := c.lost(reflect.ValueOf(record), reflect.ValueOf(decoded)); isLost {
 			return none, notReadBack(strings.TrimPrefix(path, "."))
 		}
 		if len(t.negativeZeros(record)) > 0 {
@@ -117,22 +123,30 @@ func (t *engine) checkSameInstant(key, stored []byte, record any) error {
 	return nil
 }
 
-// keepingText returns an encoder for a record that was decoded from stored, and is about to be changed. It keeps the
-// stored text of what stays the same, which the record's type may have read inexactly. It returns nil if the
-// table's own encoder will do.
-func (t *engine) keepingText(stored []byte, record any) encoder {
+// originalOf returns the texts of a record that was decoded from stored, and is about to be changed. It returns nil if
+// the table's own encoder loses nothing.
+func (t *engine) originalOf(stored []byte, record any) *original {
 	if t.hasCodec {
 		return nil
 	}
-	before := tryEncode(record)
-	if before == nil || bytes.Equal(before, stored) { // the change may be what lets the record be encoded
+	before := tryEncode(record) // the change may be what lets the record be encoded
+	if bytes.Equal(before, stored) {
 		return nil
 	}
-	return func(changed any) ([]byte, error) {
-		after, err := t.encode(changed)
-		if err != nil {
-			return nil, err
-		}
-		return t.layouts.merge(t.record, rewrite{bytes.TrimSpace(stored), before, after}), nil
+	return &original{bytes.TrimSpace(stored), before}
+}
+
+// encodeMerged is the encoder of [Table.Update]. It keeps the stored text of what stays the same, which the record's
+// type may have read inexactly.
+func (t *engine) encodeMerged(record any) ([]byte, error) {
+	after, err := t.encode(record)
+	if err != nil {
+		return nil, err
 	}
+	m := merger{layouts: t.layouts}
+	text := m.merge(t.record, rewrite{t.updated.stored, t.updated.before, after})
+	if m.isAmbiguous {
+		return nil, misreadValue()
+	}
+	return text, nil
 }

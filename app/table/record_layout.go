@@ -13,15 +13,22 @@ import (
 
 // layout says how package json treats the values of a Go type.
 type layout struct {
-	// hasMethods is set if the type has JSON or text methods. needsAddress is set if only its pointer can encode it.
-	hasMethods, needsAddress bool
+	// hasEncoder and hasDecoder are set if the type has such a JSON or text method.
+	hasEncoder, hasDecoder bool
+	// needsAddress is set if only the type's pointer has the encoder.
+	needsAddress bool
 	// borrowsMethods is set if those methods may be promoted from an embedded field, and so ignore the other fields.
 	borrowsMethods bool
-	// isOpaque is set for a struct whose data lies only in unexported fields.
-	isOpaque bool
+	// hasUnexported is set for a struct with unexported fields, and isOpaque if its data lies only in those.
+	hasUnexported, isOpaque bool
 	// stored lists the members of a struct, and wanted the fields that its user expects to read back.
 	stored []storedField
 	wanted []wantedField
+}
+
+// usesEncoder reports whether package json encodes a value of the type with its method.
+func (l *layout) usesEncoder(v reflect.Value) bool {
+	return l.hasEncoder && (v.CanAddr() || !l.needsAddress)
 }
 
 // wantedField is an exported field of a struct, or of a struct that it embeds.
@@ -40,11 +47,16 @@ func (ls *layouts) of(t reflect.Type) *layout {
 	if l, found := ls.byType.Load(t); found {
 		return l.(*layout)
 	}
-	l := &layout{hasMethods: hasOwnEncoding(t), needsAddress: encodesItself(reflect.PointerTo(t)) && !encodesItself(t)}
+	pointer, isNumber := reflect.PointerTo(t), t == reflect.TypeFor[json.Number]()
+	l := &layout{
+		hasEncoder: isNumber || encodesItself(pointer), hasDecoder: isNumber || decodesItself(pointer),
+		needsAddress: !isNumber && encodesItself(pointer) && !encodesItself(t),
+	}
 	if t.Kind() == reflect.Struct {
 		l.borrowsMethods = borrowsMethods(t)
 		l.stored = storedFields(t)
 		l.addWanted(t, wantedField{}, nil)
+		l.hasUnexported = hasField(t, func(f reflect.StructField) bool { return !f.IsExported() })
 		l.isOpaque = len(l.wanted) == 0 && hidesData(t)
 	}
 	ls.byType.Store(t, l)
@@ -92,12 +104,21 @@ func encodesText(t reflect.Type) bool {
 		t.Implements(reflect.TypeFor[encoding.TextAppender]())
 }
 
+// decodesItself reports whether the method set of t has a method that package json calls for decoding.
+func decodesItself(t reflect.Type) bool {
+	return t.Implements(reflect.TypeFor[json.Unmarshaler]()) || t.Implements(reflect.TypeFor[jsonv2.UnmarshalerFrom]()) ||
+		t.Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
+}
+
 // borrowsMethods reports whether a struct has JSON or text methods, and embeds a type that has some. Package reflect
 // cannot tell whether the struct's methods are the promoted ones.
 func borrowsMethods(t reflect.Type) bool {
-	return t.Kind() == reflect.Struct && hasOwnEncoding(t) && hasField(t, func(f reflect.StructField) bool {
-		return f.Anonymous && (hasOwnEncoding(withoutPointer(f.Type)) || encodesItself(f.Type))
-	})
+	return t.Kind() == reflect.Struct && hasOwnEncoding(t) && hasField(t, lendsMethods)
+}
+
+// lendsMethods reports whether a field is embedded, and has JSON or text methods.
+func lendsMethods(f reflect.StructField) bool {
+	return f.Anonymous && (hasOwnEncoding(withoutPointer(f.Type)) || encodesItself(f.Type))
 }
 
 // isLock reports whether a type is only a lock, as [sync.Mutex] is, and not a struct that embeds one.

@@ -25,29 +25,42 @@ func (r rewrite) are(bracket byte) bool {
 		r.stored[0] == bracket
 }
 
+// merger combines the texts of a record.
+type merger struct {
+	layouts *layouts
+	// isAmbiguous is set if the result may have a misread value in place of the stored one.
+	isAmbiguous bool
+}
+
+// replace returns the new text of a value whose stored parts cannot be kept.
+func (m *merger) replace(r rewrite) []byte {
+	m.isAmbiguous = m.isAmbiguous || original{r.stored, r.before}.misreadings().areIn(r.after)
+	return r.after
+}
+
 // merge returns the new text of a value of the type t, or nil to omit the member. It is r.after, but with the stored
 // text of each part that is unchanged. It omits the members that a struct lacks, as Put does. The text of a type with
 // methods is kept or replaced as a whole, since its parts can depend on each other.
-func (ls *layouts) merge(t reflect.Type, r rewrite) []byte {
+func (m *merger) merge(t reflect.Type, r rewrite) []byte {
 	for t.Kind() == reflect.Pointer && t.Name() == "" { // a named pointer type can point to itself
 		t = t.Elem()
 	}
 	switch kind := t.Kind(); {
 	case bytes.Equal(r.stored, r.before):
 		return r.after
-	case r.stored == nil, ls.of(t).hasMethods:
+	case r.stored == nil, m.layouts.of(t).hasEncoder, m.layouts.of(t).hasDecoder:
 	case kind == reflect.Struct && r.are('{'):
-		return ls.mergeStruct(ls.of(t).stored, r)
+		return m.mergeStruct(m.layouts.of(t).stored, r)
 	case kind == reflect.Map && r.are('{'):
-		return ls.mergeMap(t.Elem(), r)
+		return m.mergeMap(t.Elem(), r)
 	case kind == reflect.Interface && r.are('{'):
-		return ls.mergeMap(t, r)
+		return m.mergeMap(t, r)
 	case kind == reflect.Array && r.are('['):
-		return ls.mergeArray(t.Elem(), r)
+		return m.mergeArray(t.Elem(), r)
 	case kind == reflect.Slice && r.are('['):
-		return ls.mergeSlice(t.Elem(), r)
+		return m.mergeSlice(t.Elem(), r)
 	case kind == reflect.Interface && r.are('['):
-		return ls.mergeSlice(t, r)
+		return m.mergeSlice(t, r)
 	}
 	if r.isUnchanged() {
 		return r.stored
@@ -56,28 +69,28 @@ func (ls *layouts) merge(t reflect.Type, r rewrite) []byte {
 }
 
 // mergeStruct keeps the order of the stored members, and appends the new ones.
-func (ls *layouts) mergeStruct(fields []storedField, r rewrite) []byte {
+func (m *merger) mergeStruct(fields []storedField, r rewrite) []byte {
 	stored, before, after := textsOf(r.stored), byName(textsOf(r.before)), textsOf(r.after)
 	current := byName(after)
 	var members [][]byte
 	isDone := map[string]bool{}
-	for _, m := range stored {
-		i := fieldOf(fields, m.name)
+	for _, member := range stored {
+		i := fieldOf(fields, member.name)
 		if i < 0 {
 			continue
 		}
 		name := fields[i].member
 		if isDone[name] { // the decoder has combined several members
-			return r.after
+			return m.replace(r)
 		}
 		isDone[name] = true
-		if text := ls.merge(fields[i].Type, rewrite{m.value, before[name], current[name]}); text != nil {
-			members = append(members, m.with(text))
+		if text := m.merge(fields[i].Type, rewrite{member.value, before[name], current[name]}); text != nil {
+			members = append(members, member.with(text))
 		}
 	}
-	for _, m := range after {
-		if !isDone[m.name] && (fieldOf(fields, m.name) < 0 || !bytes.Equal(before[m.name], m.value)) {
-			members = append(members, m.with(m.value))
+	for _, member := range after {
+		if !isDone[member.name] && (fieldOf(fields, member.name) < 0 || !bytes.Equal(before[member.name], member.value)) {
+			members = append(members, member.with(member.value))
 		}
 	}
 	return enclose("{", members, "}")
@@ -91,21 +104,21 @@ func fieldOf(fields []storedField, name string) int {
 	return slices.IndexFunc(fields, func(f storedField) bool { return strings.EqualFold(f.member, name) })
 }
 
-func (ls *layouts) mergeMap(element reflect.Type, r rewrite) []byte {
+func (m *merger) mergeMap(element reflect.Type, r rewrite) []byte {
 	stored, before := byName(textsOf(r.stored)), byName(textsOf(r.before))
 	var members [][]byte
-	for _, m := range textsOf(r.after) {
-		text := m.value
-		if stored[m.name] != nil && before[m.name] != nil { // the encoder may spell a key differently
-			text = ls.merge(element, rewrite{stored[m.name], before[m.name], m.value})
+	for _, member := range textsOf(r.after) {
+		text := member.value
+		if stored[member.name] != nil && before[member.name] != nil { // the encoder may spell a key differently
+			text = m.merge(element, rewrite{stored[member.name], before[member.name], member.value})
 		}
-		members = append(members, m.with(text))
+		members = append(members, member.with(text))
 	}
 	return enclose("{", members, "}")
 }
 
 // mergeArray keeps the stored elements beyond the length of a Go array, and adds no elements that are unchanged.
-func (ls *layouts) mergeArray(element reflect.Type, r rewrite) []byte {
+func (m *merger) mergeArray(element reflect.Type, r rewrite) []byte {
 	stored, before, after := textsOf(r.stored), textsOf(r.before), textsOf(r.after)
 	var elements [][]byte
 	for i := range max(len(stored), len(after)) {
@@ -113,7 +126,7 @@ func (ls *layouts) mergeArray(element reflect.Type, r rewrite) []byte {
 		case i >= len(after):
 			elements = append(elements, stored[i].value)
 		case i < len(stored):
-			elements = append(elements, ls.merge(element, rewrite{stored[i].value, before[i].value, after[i].value}))
+			elements = append(elements, m.merge(element, rewrite{stored[i].value, before[i].value, after[i].value}))
 		case !r.isUnchanged():
 			elements = append(elements, after[i].value)
 		}
@@ -123,10 +136,10 @@ func (ls *layouts) mergeArray(element reflect.Type, r rewrite) []byte {
 
 // mergeSlice finds each unchanged element even if it has moved. A changed element keeps parts of its stored text only
 // if no element has moved, since it could otherwise get those of another element.
-func (ls *layouts) mergeSlice(element reflect.Type, r rewrite) []byte {
+func (m *merger) mergeSlice(element reflect.Type, r rewrite) []byte {
 	stored, before, after := textsOf(r.stored), textsOf(r.before), textsOf(r.after)
 	if len(stored) != len(before) { // the decoder has combined several members
-		return r.after
+		return m.replace(r)
 	}
 	stays := func(i int) bool { return len(before) == len(after) && bytes.Equal(before[i].value, after[i].value) }
 	unused := map[string][]int{}
@@ -135,21 +148,27 @@ func (ls *layouts) mergeSlice(element reflect.Type, r rewrite) []byte {
 			unused[string(e.value)] = append(unused[string(e.value)], i)
 		}
 	}
-	hasMoves := len(before) != len(after) ||
-		slices.ContainsFunc(after, func(e valueText) bool { return unused[string(e.value)] != nil })
+	hasMoves := len(before) != len(after)
+	for i, e := range after {
+		hasMoves = hasMoves || !stays(i) && unused[string(e.value)] != nil
+	}
 	elements := make([][]byte, len(after))
+	s := succession{stored: stored, before: before, after: after, isKept: make([]bool, len(before)), hasMoves: hasMoves}
 	for i, e := range after {
 		from := i
 		if origins := unused[string(e.value)]; hasMoves && !stays(i) {
 			if len(origins) == 0 {
 				elements[i] = e.value
+				s.added = append(s.added, e.value)
 				continue
 			}
 			from = origins[0]
 			unused[string(e.value)] = origins[1:]
 		}
-		elements[i] = ls.merge(element, rewrite{stored[from].value, before[from].value, e.value})
+		s.isKept[from] = bytes.Equal(before[from].value, e.value)
+		elements[i] = m.merge(element, rewrite{stored[from].value, before[from].value, e.value})
 	}
+	m.isAmbiguous = m.isAmbiguous || s.isAmbiguous()
 	return enclose("[", elements, "]")
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/table"
 	"github.com/tikvx/tikvx/app/tuple"
 )
@@ -91,5 +92,64 @@ func TestUpdateCanSetAMemberWhoseZeroCannotBeEncoded(t *testing.T) {
 		w.do(bypass(userIDs.Key("1"), `{"ID":"1"}`))
 		w.do(change(records, "1", func(r *typed[refusesZero]) { r.Field.text = new("a") }))
 		require.Equal(w, "a", *read(w, records, "1").Field.text)
+	})
+}
+
+func TestUpdateStoresNoMisreadValue(t *testing.T) {
+	type item struct {
+		Qty, Limit int
+		Ref        any     `json:",omitempty"`
+		Weight     float64 `json:",omitempty"`
+	}
+	type order struct {
+		ID          string
+		Items, Done []item
+		Degrees     float64 `json:",omitempty"`
+	}
+	const twins, refused = `[{"Ref":N69},{"Ref":N70}]`, ""
+	grow := func(r *order) { r.Items = append(r.Items, item{}) }
+	count := func(r *order) { r.Items[0].Qty++ }
+	countAndGrow := func(r *order) { count(r); grow(r) }
+	pop := func(r *order) { r.Items = r.Items[1:] }
+	cases := []struct {
+		stored string
+		change func(*order)
+		want   string
+	}{
+		{`[{"Ref":N69}]`, countAndGrow, refused},
+		{`[{"Qty":1,"limit":null}]`, countAndGrow, refused},
+		{twins, pop, refused},
+		{twins, func(r *order) { pop(r); grow(r) }, refused},
+		{`[{"Ref":N69}]`, func(r *order) { r.Items, r.Done = nil, r.Items }, refused},
+		{`[{"Ref":N69}]`, func(r *order) { r.Items = append(r.Items, r.Items[0]) }, refused},
+		{`[{"Ref":N69}],"Degrees":-0`, count, refused}, // the whole record is encoded again
+		{`[{"Limit":null}],"Degrees":-0`, count, refused},
+		{twins, count, `[{"Ref":N69,"Qty":1},{"Ref":N70}]`},
+		{twins, grow, `[{"Ref":N69},{"Ref":N70},{"Qty":0,"Limit":0}]`},
+		{`[{"Ref":N69},{"Ref":N69}]`, pop, `[{"Ref":N69}]`},
+		{`[{"Limit":null},{"Ref":N70}]`, pop, `[{"Ref":N70}]`},
+		{`[{"Ref":N69}]`, func(r *order) { r.Items = []item{{Qty: 1}, {}} }, `[{"Qty":1,"Limit":0},{"Qty":0,"Limit":0}]`},
+		{
+			`[{"Ref":1.0, "Weight":0.10000000000000001}]`, countAndGrow,
+			`[{"Qty":1,"Limit":0,"Ref":1,"Weight":0.1},{"Qty":0,"Limit":0}]`,
+		},
+	}
+	orders, key := define[order](table.On(tuple.Of1[float64](users.Sub("degrees")), "Degrees")), userIDs.Key("1")
+	object := func(items string) string {
+		return `{"ID":"1","Items":` + strings.ReplaceAll(items, "N", "14450782081902919") + "}"
+	}
+	run(t, func(w world) {
+		for i, c := range cases {
+			w.do(save(orders, order{ID: "1"}), bypass(key, object(c.stored)))
+			err := w.try(change(orders, "1", c.change))
+			if c.want == refused {
+				require.ErrorIs(w, err, app.ErrMisuse, "case %d", i)
+				require.ErrorContains(w, err, "inexactly")
+				c.want = c.stored
+			} else {
+				require.NoError(w, err, "case %d", i)
+			}
+			require.Equal(w, object(c.want), string(w.data()[string(key)]))
+		}
 	})
 }

@@ -99,7 +99,6 @@ type diverse struct {
 	Single   float32
 	Quoted   int64 `json:",string"`
 	Addr     netip.Addr
-	Password secret
 	ByTime   map[time.Time]string
 	Set      map[int]struct{}
 	Counters map[string]counter
@@ -133,7 +132,7 @@ func TestRecordsOfCorrectProgramsAreStored(t *testing.T) {
 		"embedded state": {Aggregate: Aggregate{events: []string{"made"}}, RWMutex: new(sync.RWMutex), remark: remark{"n"}},
 		"held lock":      {Lock: held},
 		"URL":            {Link: link},
-		"omitted":        {Skipped: "x", cache: map[string]int{"a": 1}, Password: "p", Tree: root, Source: &Source{}},
+		"omitted":        {Skipped: "x", cache: map[string]int{"a": 1}, Tree: root, Source: &Source{}},
 		"large numbers":  {Big: new(big.Int).Lsh(big.NewInt(1), 99), Quoted: math.MaxInt64},
 		"fractions":      {Number: "1.0", Single: 0.1, Zero: math.Copysign(0, -1)},
 		"SQL":            {Name: sql.NullString{String: "a"}, Seen: sql.NullTime{Time: noon}, Count: sql.Null[int64]{V: 1}},
