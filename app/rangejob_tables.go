@@ -22,6 +22,9 @@ type TablesOption interface {
 // indexes, because the indexes would then differ from the records. [Error.Key] is a space of the table. A deletion may
 // leave indexes behind if it takes the whole space of the records. The check costs a few reads, and none unless a bound
 // of the range lies among the keys that begin with the byte 2, as tuples with a leading string do.
+//
+// The check looks for tables at both ends of the range. It can therefore miss a table whose spaces have no common
+// parent, if the range has other data on both sides of the part. [Txn.DeleteRange] makes no check.
 func IgnoreTables() TablesOption { return ignoreTables{} }
 
 type ignoreTables struct{}
@@ -43,8 +46,8 @@ func (f *flashback) checkTables(ctx context.Context) error {
 	return c.checkTables(ctx, f.op, w, f.job.To, &f.settings)
 }
 
-// checkTables fails if a write would damage a current table. If past is not 0, it checks the tables of that timestamp
-// instead, but only those whose catalog lies in the write's range.
+// checkTables fails if a write would damage a current table. If past is not 0, it finds the tables of that timestamp
+// instead. The write brings back a catalog that lies in its range. For any other table, the current catalog decides.
 func (c *Client) checkTables(
 	ctx context.Context, op string, w *tableguard.Write, past ports.Timestamp, s *rangeSettings,
 ) error {
@@ -69,6 +72,10 @@ func (c *Client) checkTables(
 			e := misuse(op, "", r.Error())
 			e.Key, e.Err = r.Table.Key(), r
 			return e
+		}
+		current := &tableguard.Write{Kind: w.Kind, Range: w.Range, Value: r.Table.Records}
+		if err := c.checkTables(ctx, op, current, 0, s); err != nil {
+			return err
 		}
 	}
 	return err

@@ -32,7 +32,12 @@ type tableCheck struct {
 	// written has the first write to each table of the cluster, and isWritten the keys of their catalogs.
 	written   []*tableguard.Refusal
 	isWritten map[string]bool
+	// followed has the widest spaces of the key and the value of each pair that checkEntry has looked up.
+	followed map[[2]string]bool
 }
+
+// maxFollowed limits the lookups of checkEntry in one load.
+const maxFollowed = 16
 
 // beginTableCheck sets l.tables, and checks the load's range against the cluster's tables.
 func (l *loader) beginTableCheck(ctx context.Context) error {
@@ -40,7 +45,9 @@ func (l *loader) beginTableCheck(ctx context.Context) error {
 	if l.raw != nil || l.opts.IgnoreTables || spaces.Empty() {
 		return nil
 	}
-	c := &tableCheck{ctx: ctx, loader: l, listed: map[string]bool{}, isWritten: map[string]bool{}}
+	c := &tableCheck{
+		ctx: ctx, loader: l, listed: map[string]bool{}, isWritten: map[string]bool{}, followed: map[[2]string]bool{},
+	}
 	l.tables = c
 	switch {
 	case l.opts.Replace:
@@ -55,7 +62,12 @@ func (l *loader) beginTableCheck(ctx context.Context) error {
 	if c.byKeys {
 		return nil
 	}
-	refusals, err := c.lookUp(c.whole())
+	return c.checkCluster(c.whole())
+}
+
+// checkCluster fails if a write would damage one of the cluster's tables.
+func (c *tableCheck) checkCluster(w *tableguard.Write) error {
+	refusals, err := c.lookUp(w)
 	if len(refusals) > 0 {
 		return tableError(refusals[0])
 	}
@@ -81,6 +93,8 @@ func (c *tableCheck) observe(p *dumpfile.Pair) error {
 	}
 	t := tableguard.TableAt(p.Key, p.Value)
 	switch {
+	case t == nil && !c.byKeys:
+		return c.checkEntry(p)
 	case t == nil:
 	case !c.byKeys:
 		return c.checkWhole(t)
@@ -107,6 +121,27 @@ func (c *tableCheck) checkWhole(t *tableguard.Table) error {
 		return tableError(&tableguard.Refusal{Write: w, Table: t})
 	}
 	return nil
+}
+
+// checkEntry fails if a pair is an index entry of a table whose records lie outside the load's range. The cluster does
+// not reveal that table if the index is empty, and has no description.
+func (c *tableCheck) checkEntry(p *dumpfile.Pair) error {
+	if len(c.followed) == maxFollowed || !tableguard.AllSpaces().Contains(p.Value) ||
+		c.loader.report.Range.Contains(p.Value) {
+		return nil
+	}
+	from, to := tableguard.SpacesOf(p.Key), tableguard.SpacesOf(p.Value)
+	if len(from) == 0 || len(to) == 0 {
+		return nil
+	}
+	spaces := [2]string{string(from[0]), string(to[0])}
+	if c.followed[spaces] {
+		return nil
+	}
+	c.followed[spaces] = true
+	w := c.whole()
+	w.Value = bytes.Clone(p.Value)
+	return c.checkCluster(w)
 }
 
 // flush looks up the tables of the pending keys.

@@ -250,3 +250,41 @@ func TestOnlyARangeThatCanHoldATableWaitsForCatalogs(t *testing.T) {
 		}
 	})
 }
+
+func TestSpacesWithoutAParentAreRestoredTogether(t *testing.T) {
+	t.Parallel()
+	inTown(t, func(c *town) {
+		records, index := tuple.New("guests"), tuple.New("guests_by_email")
+		c.ids = tuple.Of1[string](records).Key
+		c.residents = table.New(records, func(r resident) []byte { return c.ids(r.ID) },
+			table.Unique(index, func(r resident) []byte { return tuple.Of1[string](index).Key(r.Email) }))
+		c.whole = app.KeyRange{Start: records.Range().Start, End: index.Range().End}
+		c.put(resident{ID: "1", Email: "ada@"})
+		c.good = c.snapshot().TS()
+		all := c.dump(app.KeyRange{})
+		c.put(resident{ID: "1", Email: "new@"})
+		for _, part := range []app.KeyRange{records.Range(), index.Range()} {
+			c.refuses(c.flashback(part), c.load(all, dump.LoadOptions{Range: part, Replace: true}))
+		}
+		c.accepts(c.flashback(c.whole), c.load(all, dump.LoadOptions{Range: c.whole, Replace: true}))
+		c.deleteAda()
+		c.NoErr(c.flashback(records.Range(), app.IgnoreTables())())
+		c.accepts(c.flashback(index.Range(), app.IgnoreTables()))
+	})
+}
+
+func TestAnEmptyIndexIsNotRestoredAlone(t *testing.T) {
+	t.Parallel()
+	inTown(t, func(c *town) {
+		index := c.space.Sub("email").Range()
+		entries := c.dump(index)
+		c.NoErr(c.db.Update(c.Context(), func(ctx context.Context, tx *app.Txn) error {
+			return c.residents.Delete(ctx, tx, c.ids("1"), c.ids("2"))
+		}))
+		c.refuses(c.flashback(index), c.load(entries, dump.LoadOptions{Replace: true}), c.load(entries, dump.LoadOptions{}),
+			c.load(entries, dump.LoadOptions{Overwrite: true}), c.pipe(entries, dump.LoadOptions{}))
+		c.NoErr(c.remove(c.whole)()) // no catalog lists the index any longer
+		c.NoErr(c.flashback(index)())
+		c.NoErr(c.load(entries, dump.LoadOptions{Replace: true})())
+	})
+}

@@ -124,7 +124,9 @@ func TestADumpCannotRestoreAPartOfADescribedTable(t *testing.T) {
 	o.refuses(
 		load+`--prefix '("people", "id", "a")'`, refusal, load+`--prefix '("people", "id")' --replace --yes`, refusal,
 		load+`--prefix '("people", "email")' --overwrite --dry-run`, refusal,
-		load+`--prefix '("login")' --replace --yes`, "0 ", load+`--prefix '("by")' --replace --yes`, "0 ",
+		load+`--prefix '("login")' --replace --yes`, `2 .*only a part of the table \("login"`,
+		load+`--prefix '("by")' --replace --yes`, `2 .*only a part of the table \("login"`,
+		load+`--prefix '("login")' --replace --yes --ignore-tables`, "0 ",
 	)
 	o.match(load+`--prefix '("people", "id", "a")' --ignore-tables`, "0 ", load+`--prefix '("people")'`, "0 ")
 	require.Equal(t, intact, o.data(tableguard.AllSpaces()))

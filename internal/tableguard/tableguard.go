@@ -41,7 +41,7 @@ func (k Kind) String() string {
 type Write struct {
 	Kind  Kind
 	Range ports.KeyRange
-	// Value is set by a put. It helps to find the table of an index entry.
+	// Value is the value of a put, or of a pair that a restore brings back. It helps to find the table of an index entry.
 	Value []byte
 }
 
@@ -62,7 +62,7 @@ func (w *Write) Damages(t *Table) bool {
 	if w.Kind == OneKey {
 		return t.Parent != nil && w.Range.Contains(t.Parent)
 	}
-	return taken > 0 && taken < len(t.Spaces) && !w.unlists(t) && (w.Kind == Remove || t.hasCommonParent())
+	return taken > 0 && taken < len(t.Spaces) && !w.unlists(t)
 }
 
 // takes reports whether the write leaves nothing of what a space has held.
@@ -80,14 +80,6 @@ func (w *Write) takes(space ports.KeyRange) bool {
 // unlists reports whether the write deletes all records with their catalog. The table's next write then finds that the
 // remaining entries need a build.
 func (w *Write) unlists(t *Table) bool { return w.Kind == Remove && w.takes(t.Spaces[0]) }
-
-// hasCommonParent reports whether the table's spaces lie within one space. A table from table.New may have none. No
-// range then has it without other data, so it can be restored only one space at a time.
-func (t *Table) hasCommonParent() bool {
-	spaces := SpacesOf(t.Records)
-	return len(spaces) > 0 &&
-		!slices.ContainsFunc(t.Spaces, func(r ports.KeyRange) bool { return !bytes.HasPrefix(r.Start, spaces[0]) })
-}
 
 func covers(r, part ports.KeyRange) bool {
 	return r.Contains(part.Start) && (len(r.End) == 0 || bytes.Compare(part.End, r.End) <= 0)
