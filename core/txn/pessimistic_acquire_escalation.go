@@ -9,12 +9,12 @@ import (
 // escalation keeps an Acquire from starving. If a key is written more often than a timestamp can travel from PD to the
 // store, every new for_update_ts is stale when it arrives. A forced request cannot conflict, but it locks only one key,
 // and costs the transaction another timestamp. Requests are therefore forced only after a retry with a new
-// for_update_ts has conflicted too.
+// for_update_ts has conflicted too, or once a shared lock has blocked the call.
 type escalation struct {
 	// moves counts the timestamps that were fetched because of write conflicts, up to movesBeforeForce.
 	moves uint8
-	// wakes counts, with MayForce only, how often a request was woken without a newer version, up to wakesBeforeForce.
-	wakes uint8
+	// woken is set, with MayForce only, once a request was woken without a newer version.
+	woken bool
 	// singles is the number of keys that are still to be requested one at a time, because their batches have conflicted.
 	singles int
 	// last is the write conflict that caused the last retry, or nil if a lock caused it. It is used only to describe a
@@ -40,20 +40,14 @@ func (e *escalation) onMove(p *AcquireParams) {
 	}
 }
 
-// wakesBeforeForce is the number of wake-ups after which a call forces its requests, if a shared lock still blocks it.
-// Holders that roll back leave no version, and new ones can take a free key before each retry arrives.
-const wakesBeforeForce = 2
-
-// onWake records that a request was woken from a lock wait. A wake-up does not name the lock, so the call then sends
-// one request that does not wait.
+// onWake records that a request was woken from a lock wait. Holders of a shared lock that roll back leave no version,
+// and can overtake each retry. A wake-up does not name the lock, so the first retry does not wait for it.
 func (e *escalation) onWake(p *AcquireParams) {
-	if p.MayForce && !e.isOvertaken() {
-		e.wakes++
-		p.Probe = p.Probe || e.isOvertaken()
+	if p.MayForce && !e.woken {
+		e.woken = true
+		p.Probe = true
 	}
 }
-
-func (e *escalation) isOvertaken() bool { return e.wakes == wakesBeforeForce }
 
 // requestSingly frees worker i, and requests the keys of its batch one at a time.
 func (a *Acquire) requestSingly(i int) {
@@ -73,7 +67,7 @@ func (e *escalation) onConflict(b *fanout.Batch, conflict *ports.KeyError) {
 
 func (e *escalation) fingerprint(h *sm.Hash) {
 	h.Uint(uint64(e.moves))
-	h.Uint(uint64(e.wakes))
+	h.Bool(e.woken)
 	h.Int(e.singles)
 }
 

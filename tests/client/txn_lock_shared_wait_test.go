@@ -137,6 +137,10 @@ func TestSharedLockWaitsForAFreePlace(t *testing.T) {
 		require.ErrorIs(w, errorOf(tx.Lock(ctx, parent, app.Shared(), app.NoWait())), app.ErrLocked)
 		_, err := tx.Lock(ctx, parent, app.Shared(), app.WaitUpTo(100*time.Millisecond))
 		require.ErrorIs(w, err, app.ErrLockTimeout)
+		checks := 0
+		w.Intercept(ports.VerbCheckTxnStatus, func(*sim.Exchange) { checks++ })
+		require.ErrorIs(w, errorOf(tx.Lock(ctx, parent, app.NoWait())), app.ErrLocked)
+		require.Equal(w, 16, checks, "a writer does not check every holder")
 		commitAfter(w, 300*time.Millisecond, holders[0])
 		began := time.Now()
 		w.NoErr(finishTxn(w, tx, errorOf(tx.Lock(ctx, parent, app.Shared()))))
