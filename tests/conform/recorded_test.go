@@ -3,7 +3,6 @@ package conform_test
 import (
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
@@ -19,9 +18,6 @@ func TestRecorded(t *testing.T) {
 	}
 }
 
-// unrecorded lists the scripts whose responses are only derived from TiKV's source; see recorded/README.md.
-var unrecorded = []string{"store/shared", "store/sharedprimary", "store/sharedwait", "store/upgrade"}
-
 func TestEveryScriptIsRecorded(t *testing.T) {
 	scripts, err := filepath.Glob("testdata/*/*")
 	require.NoError(t, err)
@@ -29,7 +25,7 @@ func TestEveryScriptIsRecorded(t *testing.T) {
 	for _, script := range scripts {
 		name := strings.TrimPrefix(filepath.ToSlash(script), "testdata/")
 		_, err := os.Stat(filepath.Join("recorded", name))
-		require.Equal(t, slices.Contains(unrecorded, name), err != nil, "%s: see recorded/README.md", name)
+		require.NoError(t, err, "%s: see recorded/README.md", name)
 	}
 }
 

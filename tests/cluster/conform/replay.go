@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/tikvx/tikvx/tests/cluster/rig"
@@ -64,7 +66,13 @@ func (s *score) replay(ctx context.Context, c *rig.Cluster, folder conform.Recor
 			continue
 		}
 		now += 24 * time.Hour
-		s.add(script.Play(target.Moved(now)))
+		played := script.Play(target.Moved(now))
+		if i := slices.IndexFunc(played.Wrong, func(w string) bool { return strings.Contains(w, conform.NotSent) }); i >= 0 {
+			place, _, _ := strings.Cut(played.Wrong[i], ": ")
+			fmt.Printf("  not compared, since a command could crash the store: %s\n", place)
+			continue
+		}
+		s.add(played)
 	}
 	return ctx.Err()
 }
