@@ -74,7 +74,7 @@ func exemptOptions() []string {
 		// Raw keys have no locks.
 		"RawOption PutOption",
 		// These rule out the pass without times, or their calls do.
-		"GCOption SplitOption DestroyOption WatchOption SaveFlashback IgnoreFeeds SkipLockScan " +
+		"GCOption SplitOption DestroyOption WatchOption SaveFlashback IgnoreFeeds IgnoreTables SkipLockScan " +
 			"AlsoValidUntil ValidUntil LockAt",
 		"CausalConsistency CheckCommitTS StartAt ReadCommitted ReadCommittedChecked StaleRead",
 		// Only the connections of a real cluster read these.
