@@ -55,7 +55,7 @@ func TestLostSharedLockFailsBothTheUpgradeAndTheCommit(t *testing.T) {
 	}
 }
 
-// The lock is lost while its upgrade waits, and so is the response that says so. Whoever has the key by then, the
+// The lock is lost while its upgrade waits, and so is the response that says so. With any later holder, the
 // transaction does not commit.
 func TestUpgradeWithoutAResponseDoesNotHideALostLock(t *testing.T) {
 	t.Parallel()
