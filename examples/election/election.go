@@ -28,21 +28,15 @@ const (
 
 // Campaign makes name the leader unless there is one, and returns the leader. It can be repeated after any error.
 func (e *Election) Campaign(ctx context.Context, name string) (leader string, err error) {
-	err = e.db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
+	return e.db.UpdateValue(ctx, func(ctx context.Context, tx *tikvx.Txn) (string, error) {
 		for claim, err := range tx.Scan(ctx, tikvx.Prefix([]byte(claims)), tikvx.Limit(1)) {
-			leader = string(claim.Value)
-			return err
+			return string(claim.Value), err
 		}
-		leader = name
 		if err := tx.Put([]byte(claims+name), []byte(name)); err != nil || e.unguarded {
-			return err
+			return name, err
 		}
 		// Two candidates can both find no claim, and their claims have different keys. Snapshot isolation would commit
 		// both. A write to a common key makes them conflict.
-		return tx.Put([]byte(guard), []byte(name))
+		return name, tx.Put([]byte(guard), []byte(name))
 	}, e.options...)
-	if err != nil {
-		return "", err
-	}
-	return leader, nil
 }

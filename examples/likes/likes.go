@@ -15,25 +15,25 @@ var (
 )
 
 // like records that a user likes a post, and returns the post's total. Each user counts once.
-func like(ctx context.Context, db *tikvx.Client, post, user string) (total int, err error) {
-	err = db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
+func like(ctx context.Context, db *tikvx.Client, post, user string) (int, error) {
+	return db.UpdateValue(ctx, func(ctx context.Context, tx *tikvx.Txn) (int, error) {
 		v, err := tx.Get(ctx, totals.Key(post))
 		if errors.Is(err, tikvx.ErrNotFound) {
 			v = []byte("0")
 		} else if err != nil {
-			return err
+			return 0, err
 		}
-		if total, err = strconv.Atoi(string(v)); err != nil {
-			return err
+		total, err := strconv.Atoi(string(v))
+		if err != nil {
+			return 0, err
 		}
 		if liked, err := tx.Exists(ctx, likes.Key(post, user)); err != nil || liked {
-			return err
+			return total, err
 		}
 		total++
-		return errors.Join(
+		return total, errors.Join(
 			tx.Put(likes.Key(post, user), []byte("1")),
 			tx.Put(totals.Key(post), []byte(strconv.Itoa(total))),
 		)
 	})
-	return total, err
 }

@@ -44,12 +44,10 @@ func pay(ctx context.Context, db *tikvx.Client, p provider, worker string) error
 // keyProvider models the payment provider as keys. Each request is one transaction.
 type keyProvider struct{ db *tikvx.Client }
 
-func (p keyProvider) Paid(ctx context.Context) (paid bool, err error) {
-	err = p.db.View(ctx, func(ctx context.Context, s *tikvx.Snapshot) (err error) {
-		paid, err = s.Exists(ctx, []byte("provider/paid"))
-		return err
+func (p keyProvider) Paid(ctx context.Context) (bool, error) {
+	return p.db.ViewValue(ctx, func(ctx context.Context, s *tikvx.Snapshot) (bool, error) {
+		return s.Exists(ctx, []byte("provider/paid"))
 	})
-	return paid, err
 }
 
 func (p keyProvider) Charge(ctx context.Context, idempotencyKey string) error {

@@ -54,20 +54,17 @@ func (s *shop) order(ctx context.Context, id string) (string, error) {
 }
 
 // save stores an order and returns its receipt. The ID is an idempotency key: a repeated order gets its first receipt.
-func (s *shop) save(ctx context.Context, id, receipt string) (saved string, err error) {
+func (s *shop) save(ctx context.Context, id, receipt string) (string, error) {
 	key := []byte("shop/orders/" + id)
-	err = s.db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
+	return s.db.UpdateValue(ctx, func(ctx context.Context, tx *tikvx.Txn) (string, error) {
 		if first, err := tx.Get(ctx, key); !errors.Is(err, tikvx.ErrNotFound) {
-			saved = string(first)
-			return err
+			return string(first), err
 		}
 		if _, err := add(ctx, tx, soldKey, 1); err != nil {
-			return err
+			return "", err
 		}
-		saved = receipt
-		return tx.Put(key, []byte(receipt))
+		return receipt, tx.Put(key, []byte(receipt))
 	})
-	return saved, err
 }
 
 // nextReceipt returns a number that no other call gets, on any replica.
@@ -75,11 +72,10 @@ func (s *shop) nextReceipt(ctx context.Context) (int, error) {
 	s.receiptsMu.Lock()
 	defer s.receiptsMu.Unlock()
 	if s.lastReceipt >= s.maxReceipt {
-		var end int
-		if err := s.db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) (err error) {
-			end, err = add(ctx, tx, receiptsKey, receiptBlock)
-			return err
-		}); err != nil {
+		end, err := s.db.UpdateValue(ctx, func(ctx context.Context, tx *tikvx.Txn) (int, error) {
+			return add(ctx, tx, receiptsKey, receiptBlock)
+		})
+		if err != nil {
 			return 0, err
 		}
 		s.lastReceipt, s.maxReceipt = end-receiptBlock, end

@@ -17,19 +17,12 @@ var t *testing.T
 
 // reserve takes a seat if it is free, and returns its owner.
 func reserve(ctx context.Context, db *tikvx.Client, seat, name string) (owner string, err error) {
-	err = db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
-		v, err := tx.Get(ctx, []byte(seat))
-		if err == nil {
-			owner = string(v)
-			return nil
+	return db.UpdateValue(ctx, func(ctx context.Context, tx *tikvx.Txn) (string, error) {
+		if owner, err := tx.Get(ctx, []byte(seat)); !errors.Is(err, tikvx.ErrNotFound) {
+			return string(owner), err
 		}
-		if !errors.Is(err, tikvx.ErrNotFound) {
-			return err
-		}
-		owner = name
-		return tx.Put([]byte(seat), []byte(name))
+		return name, tx.Put([]byte(seat), []byte(name))
 	})
-	return owner, err
 }
 
 // Two customers reserve the same seat while all faults are enabled.

@@ -89,9 +89,19 @@ var sentenceEnd = regexp.MustCompile(`\.\s|\n\n`)
 func (p *page) methodSummary(d *declaration) string {
 	method := d.node.(*ast.FuncDecl)
 	receiver := types.ExprString(method.Recv.List[0].Type)
-	signature := fmt.Sprintf("func (%s) %s%s\n", receiver, method.Name.Name, p.qualify(d.pkg, p.signature(method.Type)))
+	name := method.Name.Name + typeParams(method.Type)
+	signature := fmt.Sprintf("func (%s) %s%s\n", receiver, name, p.qualify(d.pkg, p.signature(method.Type)))
 	sentence := strings.TrimPrefix(sentenceEnd.Split(d.doc, 2)[0], method.Name.Name)
 	return indent(signature) + "\n" + wrap(p.link(d.symbol)+p.rewriteLinks(d.pkg, strings.TrimRight(sentence, ":\n"))+".")
+}
+
+// typeParams returns the type parameters of a generic method in brackets, or "" for another method.
+func typeParams(typ *ast.FuncType) string {
+	if typ.TypeParams == nil {
+		return ""
+	}
+	list := types.ExprString(&ast.FuncType{Params: typ.TypeParams})
+	return "[" + list[len("func("):len(list)-1] + "]"
 }
 
 // prose converts a doc comment of pkg into a doc comment of the root package.
