@@ -54,6 +54,31 @@ func ExampleTryAcquire() {
 	// tikvx: lease released
 }
 
+func ExampleLease_Begin() {
+	ctx, db := context.Background(), open()
+	defer db.Close(ctx)
+	l, err := lease.Acquire(ctx, db, []byte("lock/report"))
+	check(err)
+
+	tx, err := l.Begin(ctx)
+	check(err)
+	defer tx.Rollback(ctx)
+	check(tx.Put([]byte("report"), []byte("done")))
+	_, err = tx.Commit(ctx) // commits only while the lease is held
+	fmt.Println(app.OutcomeOf(err))
+
+	late, err := l.Begin(ctx)
+	check(err)
+	defer late.Rollback(ctx)
+	check(late.Put([]byte("report"), []byte("too late")))
+	check(l.Release(ctx))
+	_, err = late.Commit(ctx)
+	fmt.Println(app.OutcomeOf(err), errors.Is(err, lease.ErrReleased))
+	// Output:
+	// committed
+	// aborted true
+}
+
 func ExampleList() {
 	ctx, db := context.Background(), open()
 	defer db.Close(ctx)

@@ -54,7 +54,9 @@ func TestFenceStopsALateOnePhaseCommit(t *testing.T) {
 	}, app.FastCommits())
 }
 
-func TestReleaseOutwaitsACommitInFlight(t *testing.T) {
+func TestReleaseOutwaitsACommitInFlight(t *testing.T) { forEachFencedCall(t, testReleaseOutwaits) }
+
+func testReleaseOutwaits(t *testing.T, call fencedCall) {
 	for name, wait := range map[string]time.Duration{"running": time.Minute, "unknown": 50 * time.Millisecond} {
 		t.Run(name, func(t *testing.T) {
 			run(t, func(w *world) {
@@ -64,7 +66,7 @@ func TestReleaseOutwaitsACommitInFlight(t *testing.T) {
 				w.Go("writer", func(ctx context.Context) error {
 					ctx, cancel := context.WithTimeout(ctx, wait)
 					defer cancel()
-					result <- first.Update(ctx, writeToken(first))
+					result <- call(first, ctx, writeToken(first))
 					return nil
 				})
 				time.Sleep(100 * time.Millisecond)
@@ -95,7 +97,7 @@ func TestReleaseAfterKnownOutcomesDoesNotWait(t *testing.T) {
 		_, err := w.holder()
 		require.ErrorIs(w, err, app.ErrNotFound)
 		require.Empty(w, l.calls)
-		_, err = l.grant(new(call), l.Token())
+		_, err = (&fence{lease: l}).grant(w.ctx, l.Token())
 		require.ErrorIs(w, err, ErrReleased, "a commit that has not noticed the cancellation gets no bound")
 	})
 }
@@ -115,6 +117,10 @@ func (t *traffic) Visit(_, _ string, kind ports.EventKind) {
 }
 
 func TestFencedTransactionSendsTheRequestsOfAPlainOne(t *testing.T) {
+	forEachFencedCall(t, testFencedRequests)
+}
+
+func testFencedRequests(t *testing.T, call fencedCall) {
 	type updateFunc func(context.Context, func(context.Context, *app.Txn) error, ...app.TxnOption) error
 	modes := map[app.CommitMode]bool{}
 	for _, mode := range []app.ClientOption{nil, app.FastCommits()} {
@@ -136,12 +142,15 @@ func TestFencedTransactionSendsTheRequestsOfAPlainOne(t *testing.T) {
 				sent.mode, modes[commit.Mode] = commit.Mode, true
 				return sent
 			}
+			fenced := func(ctx context.Context, fn func(context.Context, *app.Txn) error, opts ...app.TxnOption) error {
+				return call(l, ctx, fn, opts...)
+			}
 			measure(w.ada.Update, nil, []string{"z"}) // fills the region cache
 			for _, keys := range [][]string{{"z"}, {"a", "z"}} {
 				for _, kind := range []app.TxnOption{nil, app.Pessimistic(), app.Serializable(), app.CausalConsistency()} {
 					plain := measure(w.ada.Update, kind, keys)
 					require.NotZero(w, plain.timestamps)
-					require.Equal(w, plain, measure(l.Update, kind, keys))
+					require.Equal(w, plain, measure(fenced, kind, keys))
 				}
 			}
 			w.release(l)

@@ -45,7 +45,7 @@ func (l *Lease) run(ctx context.Context, fn func(context.Context, *Lease) error)
 		defer cancel()
 		_ = l.Release(ctx) // after a failure the record expires by itself
 	}()
-	tenure, c := l.enter(ctx)
+	tenure, c := l.enter(ctx, new(fence)) // its transactions have fences of their own
 	defer l.leave(c, app.NotApplied)
 	return fn(tenure, l)
 }

@@ -40,7 +40,7 @@ type Lease struct {
 	expires ports.Timestamp
 	// renewalErr is the error of the last renewal, or nil.
 	renewalErr error
-	// calls is the set of the running calls of Update and the function of Lead.
+	// calls is the set of the running calls that end with the lease.
 	calls map[*call]struct{}
 	// unknownBound is the highest bound of a finished transaction whose outcome is unknown, or 0.
 	unknownBound ports.Timestamp
@@ -84,11 +84,11 @@ func (l *Lease) Token() ports.Timestamp {
 }
 
 // Release ends the lease, and deletes its record, so that a successor need not wait for the expiry. It leaves the
-// record of another holder alone. If a transaction of [Lease.Update] may still commit, Release first waits until that
-// is no longer possible, which takes about a second. If ctx ends first, Release fails, and the deletion continues in
-// the background. After an error the record may stay until it expires. Release may be called again, and after the lease
-// was lost. If ctx is cancelled by the end of the lease, as [Lease.Context] is, Release ignores the cancellation and
-// respects only ctx's deadline.
+// record of another holder alone. If a fenced commit may still take effect, Release first waits until that is no longer
+// possible, which takes about a second. If ctx ends first, Release fails, and the deletion continues in the background.
+// After an error the record may stay until it expires. Release may be called again, and after the lease was lost. If
+// ctx is cancelled by the end of the lease, as [Lease.Context] is, Release ignores the cancellation and respects only
+// ctx's deadline.
 func (l *Lease) Release(ctx context.Context) error {
 	if ctx == nil {
 		return callerr.Misuse("release lease", "context", "must not be nil")

@@ -15,11 +15,9 @@ func searchOf(db *app.Client) search.Hooks {
 	return clientaccess.Of(db).Search()
 }
 
-// fencedStart tells a search that the lease fences tx, and returns the transaction's start timestamp.
-func (l *Lease) fencedStart(tx *app.Txn) ports.Timestamp {
-	hooks := searchOf(l.db)
-	hooks.OnFence()
-	defer hooks.HideTimestamps(0)()
+// startOf returns the start timestamp of tx. A search does not count that as the application's use of a timestamp.
+func (l *Lease) startOf(tx *app.Txn) ports.Timestamp {
+	defer searchOf(l.db).HideTimestamps(0)()
 	return tx.StartTS()
 }
 

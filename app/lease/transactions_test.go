@@ -13,6 +13,15 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
+// fencedCall is [Lease.Update] or commitByHand.
+type fencedCall func(*Lease, context.Context, func(context.Context, *app.Txn) error, ...app.TxnOption) error
+
+// forEachFencedCall runs a test with Update and with Begin.
+func forEachFencedCall(t *testing.T, test func(*testing.T, fencedCall)) {
+	t.Run("Update", func(t *testing.T) { test(t, (*Lease).Update) })
+	t.Run("Begin", func(t *testing.T) { test(t, commitByHand) })
+}
+
 // txnKind is a way to run a transaction. write wraps its only write of dataKey, and may be nil.
 type txnKind struct {
 	opts  []app.TxnOption
@@ -47,8 +56,8 @@ func txnKinds() map[string]txnKind {
 }
 
 // update runs a fenced transaction of this kind, which calls beforeCommit after its write.
-func (k txnKind) update(w *world, l *Lease, beforeCommit func()) error {
-	return l.Update(w.ctx, func(ctx context.Context, tx *app.Txn) (err error) {
+func (k txnKind) update(w *world, call fencedCall, l *Lease, beforeCommit func()) error {
+	return call(l, w.ctx, func(ctx context.Context, tx *app.Txn) (err error) {
 		put := func() error { return writeToken(l)(ctx, tx) }
 		if k.write == nil {
 			err = put()
@@ -61,12 +70,14 @@ func (k txnKind) update(w *world, l *Lease, beforeCommit func()) error {
 	}, k.opts...)
 }
 
-func TestEveryKindOfTransactionIsFenced(t *testing.T) {
+func TestEveryKindOfTransactionIsFenced(t *testing.T) { forEachFencedCall(t, testEveryKindIsFenced) }
+
+func testEveryKindIsFenced(t *testing.T, call fencedCall) {
 	for name, kind := range txnKinds() {
 		t.Run(name, func(t *testing.T) {
 			runBoth(t, func(w *world) {
 				l := w.acquire(w.ada)
-				w.NoErr(kind.update(w, l, func() { time.Sleep(pastTTL) }))
+				w.NoErr(kind.update(w, call, l, func() { time.Sleep(pastTTL) }))
 				for cause, end := range []func(){
 					func() { w.release(l) },
 					func() {
@@ -74,7 +85,7 @@ func TestEveryKindOfTransactionIsFenced(t *testing.T) {
 						w.NoErr(errorOf(w.snapshot().Exists(w.ctx, []byte("x")))) // raises max_ts, for a causal commit
 					},
 				} {
-					err := kind.update(w, l, end)
+					err := kind.update(w, call, l, end)
 					require.ErrorIs(w, err, []error{ErrReleased, ErrLost}[cause])
 					require.Equal(w, app.Aborted, app.OutcomeOf(err))
 					w.release(l)

@@ -39,7 +39,7 @@ type Hooks interface {
 	OnLeaseRecord(record []byte, token, expires ports.Timestamp)
 	// OnLeaseUse reports that the caller has acquired a lease, releases it, or fences a transaction with it.
 	OnLeaseUse(token ports.Timestamp)
-	// OnFence reports that one bound on the commit timestamp of the caller's Update is the fence of a lease.
+	// OnFence reports that one bound on the commit timestamp of the caller's Update or Commit is the fence of a lease.
 	OnFence()
 	// JitterSeed returns ts, or 0 if waits must not depend on timestamps. It is called on any goroutine.
 	JitterSeed(ts ports.Timestamp) ports.Timestamp
