@@ -194,6 +194,14 @@ func (s *Scan) Pair(key, value []byte, keysOnly bool) {
 	s.reads.update(func() { s.Pairs = append(s.Pairs, pair) })
 }
 
+// ContinueIn records that the scan has stopped, and continues as a scan of rng, which it returns.
+func (s *Scan) ContinueIn(rng ports.KeyRange) *Scan {
+	if s == nil {
+		return nil
+	}
+	return s.reads.Scan(rng, s.Own, s.reverse, s.sampled)
+}
+
 // End records that the application has seen the end of the scan's range.
 func (s *Scan) End() {
 	if s != nil {

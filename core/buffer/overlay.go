@@ -90,10 +90,13 @@ func (o *Overlay) Rest() []ports.KV {
 	if o.cursor.Valid() {
 		return nil
 	}
-	rest := o.page[o.at:]
+	rest := o.Unread()
 	o.at = len(o.page)
 	return rest
 }
+
+// Unread returns the pairs of the page that Next has not passed yet. They are borrowed from the page.
+func (o *Overlay) Unread() []ports.KV { return o.page[o.at:] }
 
 // Hidden counts the view's tombstones before its next n values, up to limit. Each tombstone may hide a pair of a later
 // page.

@@ -2,6 +2,7 @@ package guide
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/tikvx/tikvx"
@@ -44,4 +45,21 @@ func page(ctx context.Context, r tikvx.Reader, keys tikvx.KeyRange, cursor []byt
 		pairs = append(pairs, kv)
 	}
 	return pairs, nil, nil
+}
+
+// listFolder returns the names in a folder, such as "a/b/". The name of a subfolder ends with a slash.
+func listFolder(ctx context.Context, r tikvx.Reader, folder string) (names []string, _ error) {
+	it := r.Iterator(ctx, tikvx.Prefix([]byte(folder)), tikvx.KeysOnly())
+	defer it.Close()
+	for found := it.Next(); found; {
+		name, _, isFolder := strings.Cut(string(it.Key()[len(folder):]), "/")
+		if isFolder {
+			names = append(names, name+"/")
+			found = it.Seek(tikvx.PrefixRange([]byte(folder + name + "/")).End)
+		} else {
+			names = append(names, name)
+			found = it.Next()
+		}
+	}
+	return names, it.Err()
 }
