@@ -127,6 +127,7 @@ func statusVia(s *sm.Store, hasProxy bool) storeStatus {
 // pick chooses a peer and makes the call Ready. It may first have to wait for the store's address, a backoff,
 // admission, tokens, a leader check or a slot.
 func (c *Call) pick(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	c.skipLateCheck(env, now, out)
 	i, unreached := c.choose(env, now)
 	c.reportDormantStores(env, i, out)
 	if c.onTiFlash() {
@@ -169,6 +170,7 @@ func (c *Call) pick(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		c.acquireTokens(env, out)
 		return
 	}
+	c.startCheckTimer(now)
 	if c.needsLeaderCheck(now) {
 		c.awaitLeaderCheck(env, now, out)
 		return

@@ -1,6 +1,7 @@
 package client_test
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"testing"
@@ -160,6 +161,109 @@ func TestLostLeaderCheckDelaysOtherWritesBriefly(t *testing.T) {
 	c.awaitCondition(time.Second, func() bool { return checks == 1 }, "no leader check")
 	require.Less(t, c.must(put), 200*time.Millisecond)
 	c.await(first)
+}
+
+// Another client's reads keep a queue of 2 s in the store, while its writes have none.
+func TestPutsAfterASplitDoNotWaitForTheReadQueue(t *testing.T) {
+	t.Parallel()
+	cfg := sim.Config{API: sim.APIV1TTL, RawKeys: true, Reads: sim.Capacity{PerSecond: 20}}
+	runSeed(t, cfg, 1, func(w *simtest.World, db *tikvx.Client) {
+		reports, stop := w.Client("reports").Raw(), time.Now().Add(5*time.Second)
+		for i := range 40 {
+			w.Go(fmt.Sprint("reader", i), func(ctx context.Context) error {
+				for time.Now().Before(stop) {
+					w.NoErr(loopError(reports.Scan(ctx, tikvx.From(b("z")), tikvx.Limit(1))))
+				}
+				return nil
+			})
+		}
+		for i := range 4 {
+			w.Go(fmt.Sprint("writer", i), func(ctx context.Context) error {
+				for ; time.Now().Before(stop); time.Sleep(25 * time.Millisecond) {
+					ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
+					w.NoErr(db.Raw().Put(ctx, fmt.Append(nil, "event", i), b("1")))
+					cancel()
+				}
+				return nil
+			})
+		}
+		time.Sleep(2500 * time.Millisecond)
+		w.Do(func(cluster *sim.World) { require.True(w, cluster.Split(b("a"))) })
+		w.WaitFor(time.Minute, time.Minute)
+	})
+}
+
+// A distant or busy store takes long to serve the check, and its leader may be new for as long. Writes that have the
+// time wait for it, although a write beside them has not.
+func TestWritesWithTimeAwaitASlowLeaderCheck(t *testing.T) {
+	t.Parallel()
+	const delay = 2 * time.Second
+	for _, scene := range []struct{ distant, splits bool }{{true, true}, {true, false}, {false, true}, {false, false}} {
+		forEachAtomicWrite(t, func(c *cluster, write func(context.Context, []byte, int) error, split func(string) bool) {
+			c.must(func(ctx context.Context) error { return write(ctx, b("k"), 0) })
+			var checkedAt, writtenAt ports.Instant
+			c.w.Intercept(ports.VerbNone, func(x *sim.Exchange) {
+				if x.Request.Verb() == ports.VerbRawScan {
+					checkedAt = cmp.Or(checkedAt, c.w.Now())
+				}
+			})
+			for _, store := range c.w.Stores() {
+				if scene.distant {
+					delayReplies(c.w, store.ID, delay)
+				} else {
+					c.w.QueueReads(store.ID, delay)
+				}
+			}
+			if scene.splits {
+				require.True(t, split("a"))
+			} else {
+				c.moveLeaders()
+			}
+			var writers []*sim.Task
+			for i := range 8 {
+				writers = append(writers, c.start(func(ctx context.Context) {
+					require.NoError(t, write(ctx, fmt.Append(nil, "k", i), i))
+					writtenAt = cmp.Or(writtenAt, c.w.Now())
+				}))
+			}
+			c.awaitCondition(2*delay, func() bool { return checkedAt != 0 }, "no leader check")
+			c.do(func(context.Context) {
+				hasty, cancel := embed.Context(c.w, 500*time.Millisecond)
+				defer cancel()
+				require.Equal(t, scene.distant, write(hasty, b("l"), 0) != nil)
+			})
+			c.await(writers...)
+			roundTrips := time.Duration(1)
+			if scene.distant {
+				roundTrips = 2
+			}
+			require.GreaterOrEqual(t, writtenAt.Sub(checkedAt), roundTrips*delay, "%+v", scene)
+		})
+	}
+}
+
+// Only silence ends the wait for a check. While the leader rejects it, a swap's outcome would be unknown.
+func TestSwapsAreNotSentWhileTheLeaderCheckIsRejected(t *testing.T) {
+	t.Parallel()
+	c := newRawCluster(t)
+	swap := putIfAbsent(c.db.Raw())
+	c.must(func(ctx context.Context) error { return swap(ctx, b("k"), 0) })
+	c.moveLeaders()
+	leader, established := c.leader(0), c.w.Now().Add(3*time.Second)
+	c.w.Intercept(ports.VerbNone, func(x *sim.Exchange) {
+		if x.To.Store == leader && c.w.Now() < established {
+			x.AnswerRegionError(ports.RegionFault{Kind: ports.FaultStaleCommand})
+		}
+	})
+	var writers []*sim.Task
+	for i := range 64 {
+		writers = append(writers, c.start(func(context.Context) {
+			ctx, cancel := embed.Context(c.w, 5*time.Second)
+			defer cancel()
+			require.NoError(t, swap(ctx, fmt.Append(nil, "k", i), 0))
+		}))
+	}
+	c.await(writers...)
 }
 
 // The call that was to make the check ends first: its caller leaves, or another part of its batch fails.
