@@ -763,3 +763,34 @@ func TestSharedLockAvoidsAStoreThatFailedDuringTheVersionCheck(t *testing.T) {
 	})
 	require.Equal(t, 1, asked)
 }
+
+// The region splits while a retried request waits for its version from PD, and another call notices that.
+func TestSharedLockFollowsASplitDuringTheVersionCheck(t *testing.T) {
+	t.Parallel()
+	c := newClusterWith(t, sim.Config{TiKV85: true})
+	c.put("a=1", "k=1")
+	var regions []ports.RegionVersion
+	c.must(func(ctx context.Context) error {
+		tx, err := beginAndLock(ctx, c.db, "a")
+		if err != nil {
+			return err
+		}
+		defer tx.Rollback(ctx)
+		c.w.Intercept(ports.VerbPessimisticLock, func(x *sim.Exchange) {
+			regions = append(regions, x.Header.Region)
+			if len(regions) > 1 {
+				return
+			}
+			x.AnswerRegionError(ports.RegionFault{Kind: ports.FaultStaleCommand})
+			c.w.DelayPD("client", 500*time.Millisecond)
+			c.start(func(ctx context.Context) {
+				c.w.Current().Sleep(100 * time.Millisecond)
+				require.True(t, c.w.Split(c.w.Boundary(b("c"))))
+				require.NoError(t, errorOf(c.db.SnapshotAt(tx.StartTS()).Get(ctx, b("k"))))
+			})
+		})
+		return errorOf(tx.Lock(ctx, keyList("k"), app.Shared()))
+	})
+	require.Len(t, regions, 2)
+	require.NotEqual(t, regions[0], regions[1])
+}
