@@ -91,9 +91,7 @@ func (s *Session) onRead(r *Result) {
 			w++
 		}
 		var v *Version
-		if len(found) > 0 && bytes.Equal(found[0].Key, key) {
-			v, found = &found[0], found[1:]
-		}
+		v, found = takeVersion(found, key)
 		if !s.recordVersion(&c.targets[w], v) {
 			s.fail(End{Verdict: Conflict, Key: key})
 			return

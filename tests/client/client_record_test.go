@@ -233,6 +233,33 @@ func TestAuditAcceptsDeletedRanges(t *testing.T) {
 	require.Equal(t, 1, report.Undecided)
 }
 
+// A call locks "a", and then "z" at a newer for_update_ts. An audit takes each value for a read at its recorded
+// timestamp, and only the lock's own timestamp is right for that if a store loses the lock.
+func TestRecordHasTheTimestampOfEachLock(t *testing.T) {
+	t.Parallel()
+	var log bytes.Buffer
+	var start ports.Timestamp
+	var stored, recorded []ports.Timestamp
+	run(t, sim.Config{Splits: keyList("m")}, func(w *simtest.World, other *tikvx.Client) {
+		db := w.Client("recorded", tikvx.WithRecord(&log, 1))
+		tx := beginLocking(w, db)
+		start = tx.StartTS()
+		commitPairs(w, other, "z", "1")
+		w.NoErr(errorOf(tx.BatchGetForUpdate(w.Context(), keyList("a", "z"))))
+		w.Do(func(s *sim.World) { stored = append(stored, s.Lock(b("a")).ForUpdateTS, s.Lock(b("z")).ForUpdateTS) })
+		w.NoErr(errorOf(tx.Commit(w.Context())))
+		w.NoErr(db.Close(w.Context()))
+	})
+	for text := range bytes.SplitSeq(log.Bytes(), b("\n")) {
+		var line record.Line
+		if line.Parse(text) && line.Kind == record.Locked && line.TS(0) == start {
+			recorded = append(recorded, line.TS(1))
+		}
+	}
+	require.Less(t, stored[0], stored[1])
+	require.Equal(t, stored, recorded)
+}
+
 // auditAfterLoss commits five keys, calls read, and audits the record. If lose is true, it deletes the key "n" before
 // the read, and does not record the deletion.
 func auditAfterLoss(t *testing.T, lose bool, read func(context.Context, *tikvx.Snapshot) error) audit.Report {

@@ -263,6 +263,7 @@ var engineGuarantees = []guarantee{
 	}},
 	{"A failed statement's reads stay repeatable", []string{
 		"TestReadOfAFailedStatementIsRepeatable",
+		"TestDecisionThatRestsOnALostLockIsNotCommitted",
 		"TestPrimaryKeptForTheTxnIDConflictsOnlyWithARival",
 	}},
 	{"Marked writes count as reads", []string{

@@ -210,7 +210,11 @@ func rerunScenarios() []ruleScenario {
 	causal.Causal = true
 	spare := program("spare", Get.on("a"), begin, Lock.on("a"), PinPrimary.on(""), fail, Guard.on("a"), Write.on("a"))
 	repeats := program("repeats", begin, Lock.on("a"), Lock.on("b"), fail, Get.on("a"))
+	decides := program("decides", begin, Lock.on("a"), Lock.on("b"), fail, Write.on("c"))
+	reads := program("reads", begin, Guard.on("a"), Get.on("a"), Lock.on("b"), fail, Write.on("c"))
 	return []ruleScenario{
+		inOneRegion("statement that fails, then a decision", "", decides, writer("ab")).with(Forget),
+		inOneRegion("statement that fails after a guard and a read", "", reads, writer("ab")).with(Forget),
 		inOneRegion("statement that fails, then a read", "", repeats, writer("a"), writer("b")),
 		inOneRegion("statement run again", "", rerun, writer("ab")).lossy(),
 		inOneRegion("statement that fails", "", failed, writer("a")).with(Lose, Forget).lossy(),

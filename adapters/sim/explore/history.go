@@ -20,6 +20,8 @@ type history struct {
 	reads []observation
 	// keptReads lists what failed statements have read under their locks: see [history.keepReads].
 	keptReads []observation
+	// mayLoseLocks is set if a store may have lost the lock of one of keptReads.
+	mayLoseLocks bool
 	// results lists what the calls have returned to the program, if serializability is checked.
 	results []result
 	// sealed is set once the program has called Commit. keys lists the keys that the commit must cover, primary first.
@@ -307,14 +309,16 @@ func (v *view) beginRun(outer *view) {
 }
 
 // keepReads is called when a statement has failed. The values that the statement has read under its own locks lose the
-// protection of these locks, so keepReads records them as plain reads at the statement's read timestamp.
-func (h *history) keepReads(st *statement) {
+// protection of these locks, so keepReads records them as plain reads at the statement's read timestamp. held says
+// whether the client has certainly held the locks until now.
+func (h *history) keepReads(st *statement, held bool) {
 	for _, p := range h.conds {
 		own := slices.Contains(h.locked, p.key) && !slices.Contains(st.outer.locked, p.key)
-		if p.kind != sameValue || p.at != 0 || !own || slices.Contains(st.outer.conds, p) {
+		if p.kind != sameValue || !own || slices.Contains(st.outer.conds, p) {
 			continue
 		}
 		p.at = st.readTS
+		h.mayLoseLocks = h.mayLoseLocks || !held
 		if !slices.Contains(h.keptReads, p.observation) {
 			h.keptReads = with(h.keptReads, p.observation, nil)
 		}
@@ -397,10 +401,11 @@ func (h *history) close() {
 }
 
 // check compares the history with data in which all locks are resolved, and returns the violation, if any. expired
-// says whether locks have expired, after which a read under a lock may be out of date.
+// says whether locks have expired. A read under a lost or expired lock may be out of date, unless the transaction
+// commits.
 func (h *history) check(e *engine, start ports.Timestamp, expired bool) string {
 	commit, reads := e.commitOf(start), h.reads
-	if !expired {
+	if commit != 0 || !expired && !h.mayLoseLocks {
 		reads = slices.Concat(reads, h.keptReads)
 	}
 	for _, o := range reads {
@@ -463,6 +468,7 @@ func (h *history) fingerprint(hash *sm.Hash) {
 	h.view.fingerprint(hash)
 	hashObservations(hash, h.reads)
 	hashObservations(hash, h.keptReads)
+	hash.Bool(h.mayLoseLocks)
 	hash.Int(len(h.results))
 	for i := range h.results {
 		h.results[i].fingerprint(hash)

@@ -59,7 +59,7 @@ func (t *transition) drive(a pessimistic.Action) {
 			m := &read.Timestamp{}
 			m.Init(deadline)
 			t.start(m)
-		case pessimistic.Read, pessimistic.ReadCommitTS, pessimistic.RaiseMaxTS:
+		case pessimistic.Read, pessimistic.ReadCommitTS, pessimistic.Reread:
 			m := &read.BatchGet{}
 			m.Init(a.Keys, a.TS, read.Options{CommitTS: a.Kind == pessimistic.ReadCommitTS}, deadline)
 			t.start(m)
@@ -183,8 +183,8 @@ func (t *transition) finishCall(a *pessimistic.Action) {
 		c.history.beginRun(&c.statement.outer)
 		return
 	case op.endsStatement():
-		if !ok && t.keepsLocks() {
-			c.history.keepReads(&c.statement)
+		if !ok {
+			c.history.keepReads(&c.statement, t.keepsLocks())
 		}
 		c.history.endStatement(&c.statement.outer, ok)
 		ok, c.statement = ok || op.Kind == FailStatement && !c.statement.failed, statement{}
