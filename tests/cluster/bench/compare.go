@@ -63,9 +63,7 @@ func compare(ctx context.Context, o options) error {
 		fmt.Printf("%s writes %g MiB. Peak memory: %.0f MiB, client-go %.0f MiB.\n\n", pipelined, o.mib,
 			rows[i].ours.Peak/(1<<20), rows[i].peer.Peak/(1<<20))
 	}
-	if i := slices.IndexFunc(rows, func(r row) bool { return r.operation == serializable }); i >= 0 {
-		printSerializable(os.Stdout, rows[i])
-	}
+	printPairings(os.Stdout, rows)
 	printSummary(os.Stdout, rows)
 	return nil
 }
@@ -85,10 +83,12 @@ func clientGoVersion(binary string) string {
 // compareTransactions measures the selected operations on transactional keys.
 func compareTransactions(ctx context.Context, root string, programs []executable, on target, o options) ([]row, error) {
 	rows, err := compareOperations(ctx, programs, o.selected(txnOperations), o, "-pd", on.pd)
-	if err == nil && o.wants(serializable) {
-		var r row
-		r, err = compareSerializable(ctx, programs[0], on, o)
-		rows = append(rows, r)
+	for _, p := range pairings {
+		if err == nil && (o.wants(p.operation) || p.callers == service && o.wants(service.String())) {
+			var r row
+			r, err = p.compare(ctx, programs[0], on, o)
+			rows = append(rows, r)
+		}
 	}
 	if err == nil && o.wants(coprocess) {
 		var r row

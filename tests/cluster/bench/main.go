@@ -72,7 +72,10 @@ func (o options) selected(list []operation) []operation {
 
 // check validates the options.
 func (o options) check() error {
-	names := []string{pipelined, coprocess, watch, serializable, overload, service.String()}
+	names := []string{pipelined, coprocess, watch, overload, service.String()}
+	for _, p := range pairings {
+		names = append(names, p.operation)
+	}
 	for _, operation := range slices.Concat(txnOperations, rawOperations) {
 		if !slices.Contains(names, operation.name) {
 			names = append(names, operation.name)

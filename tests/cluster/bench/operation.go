@@ -45,8 +45,6 @@ var (
 		{"newest-get", service, []int{256}},
 		{"update", service, []int{32, 256}},
 		{"update-existing", service, []int{256}},
-		{"batch", service, []int{256}},
-		{"batch-16", service, []int{256}},
 		{"batch-counter", service, []int{256}},
 	}
 	rawOperations = []operation{

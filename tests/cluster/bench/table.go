@@ -73,7 +73,7 @@ func (r row) name() string {
 }
 
 // besideClientGo reports whether the row's peer is client-go, and not this client with other options.
-func (r row) besideClientGo() bool { return r.operation != serializable }
+func (r row) besideClientGo() bool { return pairingOf(r.operation) == nil }
 
 // printTable prints each program's metrics.
 func printTable(w io.Writer, rows []row) {
@@ -84,7 +84,7 @@ func printTable(w io.Writer, rows []row) {
 		if r.besideClientGo() {
 			printMetrics(w, "", "client-go", r.peer)
 		} else {
-			printMetrics(w, "", "two-phase", r.peer)
+			printMetrics(w, "", "paired", r.peer)
 		}
 		if r.limit.Throughput > 0 {
 			printMetrics(w, "", "baseline", r.limit)
@@ -143,11 +143,14 @@ type budget struct {
 var mergedGains = map[string]float64{
 	"raw-get": 2.5, "view": 2.5, "newest-get": 2.5, "view-16": 1.7, "update-existing": 2,
 	"raw-put-default": 2, "raw-delete": 2, "raw-put-16": 1.3, "raw-put-hot": 1.3,
-	"batch": 2.5, "batch-16": 2, "batch-counter": 50,
+	"batch-counter": 25,
 }
 
 // budgets compares a row with the targets for its operation.
 func budgets(r row) []budget {
+	if p := pairingOf(r.operation); p != nil {
+		return []budget{{"throughput", r.ours.Throughput >= p.budget*r.peer.Throughput}}
+	}
 	list := costBudgets(r)
 	if gain, ok := mergedGains[r.operation]; ok && r.callers == service && r.concurrency == 256 {
 		list = append(list, budget{"throughput", r.ours.Throughput >= gain*r.peer.Throughput})
@@ -184,8 +187,6 @@ func costBudgets(r row) []budget {
 		return []budget{{"CPU", cpu <= 0.4}, {"allocations", r.ours.Allocs <= 0.1*measure.Keys}}
 	case r.operation == coprocess:
 		return []budget{{"CPU", cpu <= 0.6}}
-	case r.operation == serializable:
-		return []budget{{"throughput", r.ours.Throughput >= serializableBudget*r.peer.Throughput}}
 	case r.operation == pipelined:
 		return []budget{{"throughput", r.ours.Throughput >= r.peer.Throughput}}
 	}

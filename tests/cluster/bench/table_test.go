@@ -27,6 +27,7 @@ func TestReportNamesTheBudgetsThatAreMissed(t *testing.T) {
 		{"pipelined", 1, metrics{Throughput: 99}, "missed: throughput"},
 		{"serializable", 32, metrics{Throughput: 75}, "kept"},
 		{"serializable", 32, metrics{Throughput: 74}, "missed: throughput"},
+		{"batch-zipf", 256, metrics{Throughput: 399}, "missed: throughput"},
 		{"lock", 32, metrics{}, ""},
 	} {
 		r := row{operation: c.operation, concurrency: c.concurrency, ours: c.ours, peer: peer, limit: metrics{CPU: 40}}

@@ -73,9 +73,10 @@ func prepare(ctx context.Context, db *tikvx.Client, name string, plan []byte) (m
 		return updateOperation(update, keys.Pairs()), nil
 	case "batch":
 		return updateOperation(db.Batch, keys.Pairs()), nil
-	case "batch-16":
-		spread := measure.SpreadKeys()
-		return updateOperation(db.Batch, spread.SpreadPairs()), loadSpread(ctx, db, spread)
+	case "batch-zipf":
+		return updateOperation(db.Batch, keys.ZipfPairs()), nil
+	case "update-zipf":
+		return updateOperation(update, keys.ZipfPairs()), nil
 	case "batch-counter":
 		return counterOperation(db), nil
 	case "txn-put":

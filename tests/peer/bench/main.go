@@ -65,7 +65,7 @@ func prepare(client *txnkv.Client, name string, plan []byte) (measure.Operation,
 		return nil, err
 	}
 	keys := measure.LoadedKeys()
-	if name == "view-16" || name == "batch-16" {
+	if name == "view-16" {
 		keys = measure.SpreadKeys()
 	}
 	switch name {
@@ -88,10 +88,8 @@ func prepare(client *txnkv.Client, name string, plan []byte) (measure.Operation,
 		}, nil
 	case "update":
 		return updateOperation(client, measure.OwnPair), nil
-	case "update-existing", "batch":
+	case "update-existing":
 		return updateOperation(client, keys.Pairs()), nil
-	case "batch-16":
-		return updateOperation(client, keys.SpreadPairs()), nil
 	case "batch-counter":
 		return counterOperation(client), nil
 	case "txn-put":

@@ -60,17 +60,22 @@ func (l Loaded) Batch(random *rand.Rand) [][]byte {
 type PairSource func(random *rand.Rand, worker int) [2][]byte
 
 // Pairs returns a source of adjacent loaded keys. It takes them in turn, so that concurrent updates do not conflict.
-func (l Loaded) Pairs() PairSource { return l.pairsBy(1) }
-
-// SpreadPairs is like Pairs, but consecutive pairs of [SpreadKeys] lie in different regions.
-func (l Loaded) SpreadPairs() PairSource {
-	const pairsInRegion = 313 // rounded to a prime, so that all pairs get their turn
-	return l.pairsBy(pairsInRegion)
+func (l Loaded) Pairs() PairSource {
+	var turn atomic.Int64
+	return func(*rand.Rand, int) [2][]byte { return [2][]byte(l[2*(turn.Add(1)%int64(len(l)/2)):]) }
 }
 
-func (l Loaded) pairsBy(step int64) PairSource {
-	var turn atomic.Int64
-	return func(*rand.Rand, int) [2][]byte { return [2][]byte(l[2*(turn.Add(step)%int64(len(l)/2)):]) }
+// ZipfPairs returns a source of two different keys among the first 1,000, which it draws by Zipf's law with the
+// exponent 1.1.
+func (l Loaded) ZipfPairs() PairSource {
+	return func(random *rand.Rand, _ int) [2][]byte {
+		zipf := rand.NewZipf(random, 1.1, 1, 999)
+		from, to := zipf.Uint64(), zipf.Uint64()
+		for from == to {
+			to = zipf.Uint64()
+		}
+		return [2][]byte{l[from], l[to]}
+	}
 }
 
 // Bounds returns the first key of each of [SpreadRegions] equal parts.
