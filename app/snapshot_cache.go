@@ -24,6 +24,8 @@ func (cacheReads) applySnapshot(s *readSettings) { s.cached = true }
 type readCache struct {
 	mu       sync.Mutex
 	versions map[string]Version
+	// limit, if positive, is the size of keys and values from which the cache takes no further version.
+	limit, size int
 }
 
 func (s *Snapshot) newCache() *readCache {
@@ -48,6 +50,13 @@ func (c *readCache) lookup(keys [][]byte, withTS bool) (hits []Version, misses [
 	return hits, misses
 }
 
+// hasValue reports whether the key is known to exist.
+func (c *readCache) hasValue(key []byte) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.versions[string(key)].Value != nil
+}
+
 // satisfies reports whether a cached version can serve a read, which needs commit_ts if withTS is set.
 func (v *Version) satisfies(withTS bool) bool { return !withTS || v.Value == nil || v.TS != 0 }
 
@@ -67,8 +76,9 @@ func (c *readCache) put(keys [][]byte, found []Version, withTS bool) []Version {
 		}
 		if cached, ok := c.versions[string(k)]; ok && cached.satisfies(withTS) {
 			v = cached
-		} else {
+		} else if c.limit == 0 || c.size < c.limit {
 			c.versions[string(k)] = v
+			c.size += len(k) + len(v.Value)
 		}
 		versions[i] = v
 	}
@@ -78,7 +88,7 @@ func (c *readCache) put(keys [][]byte, found []Version, withTS bool) []Version {
 // cachedVersions implements getVersions for a snapshot with [CacheReads].
 func (s *Snapshot) cachedVersions(ctx context.Context, op string, sorted [][]byte, withTS bool) ([]Version, error) {
 	return s.cache.read(sorted, withTS, func(misses [][]byte) ([]Version, error) {
-		return s.fetchVersions(ctx, op, misses, withTS)
+		return s.fetchVersions(ctx, op, misses, withTS, s.client.deadline(ctx))
 	})
 }
 

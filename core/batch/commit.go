@@ -11,7 +11,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Commit describes the commit of a batch, which needs [txn.Params].Shared and FailOnLock.
+// Commit describes the commit of a round.
 type Commit struct {
 	// Calls are the accepted calls, in the order in which they take effect.
 	Calls []*Call
@@ -23,39 +23,75 @@ type Commit struct {
 	Primary []byte
 	// Reads must be validated.
 	Reads serial.ReadSet
-	// Within, AbortAt and Deadline are the fields of [txn.Params].
-	Within            time.Duration
-	AbortAt, Deadline ports.Instant
+	// Deadline is the last deadline of the calls.
+	Deadline ports.Instant
+	Terms    Terms
 }
 
-// Close ends the acceptance of runs. It returns the batch's commit, or nil if the batch has finished without one. Calls
-// that are still Running keep reading at the batch's start_ts.
-func (b *Batch) Close(now ports.Instant) *Commit {
-	b.phase, b.rerun = committing, nil
-	for _, c := range b.calls {
-		if c.batch == b && c.state == Ready {
-			b.wake(c, Postponed)
-		}
-	}
-	b.removeInterrupted()
-	b.advance()
-	written := b.view() // late runs use the view, while the commit uses the buffer
-	if len(b.accepted) == 0 {
-		b.end()
+// Terms has the parameters in which the commit of a round differs from that of one call.
+type Terms struct {
+	within  time.Duration
+	abortAt ports.Instant
+}
+
+// Apply changes the parameters of a commit.
+func (t Terms) Apply(p *txn.Params) {
+	p.Shared, p.FailOnLock = true, true
+	p.Causal = false // commit_ts must follow the timestamps that the functions have requested
+	p.Within, p.AbortAt = t.within, t.abortAt
+}
+
+// Close ends the runs, and sends the calls without an accepted run back to their queues. It returns the round's commit,
+// which needs [Round.Finish]. If there is none, the client is finished with the round. A call that is still Running
+// keeps reading at the round's start_ts.
+func (r *Round) Close(now ports.Instant) *Commit {
+	if r.phase != running {
 		return nil
 	}
-	commit := &Commit{Calls: b.accepted, Writes: b.writes, Locks: b.locks.Take(), Within: b.within()}
-	leaveAt := ports.Never
-	for _, c := range b.accepted {
-		if c.writesAny(b.contested.Commits) { // the first run of a key could not know of the later ones
-			c.stayLonger(&b.config.Pace)
-		}
-		leaveAt, commit.Deadline = min(leaveAt, c.leaveAt), max(commit.Deadline, c.deadline)
-		if b.validates(c) {
-			commit.Reads.Add(c.keys, c.ranges)
+	if c := r.current; c != nil && c.state != Ready {
+		c.round, c.isSlow = nil, true
+		if c.state == Alone {
+			c.state = Outside
 		}
 	}
-	commit.AbortAt = b.config.Pace.abortAt(now, leaveAt)
+	r.stopRuns()
+	kept := r.accepted
+	if i := slices.IndexFunc(kept, func(c *Call) bool { return c.round != r && c.run.hasWrites() }); i >= 0 {
+		r.requeue(kept[i:], func(*Call) bool { return true })
+		kept = kept[:i]
+		r.sum = sumOf(kept)
+	}
+	r.requeue(r.calls, func(c *Call) bool { return c.state != Accepted })
+	r.calls, r.accepted = kept, nil
+	if len(kept) == 0 {
+		r.release()
+		return nil
+	}
+	return r.commit(now)
+}
+
+// requeue sends those of some calls back to their queues that are still in the round, and for which isSent holds.
+func (r *Round) requeue(calls []*Call, isSent func(*Call) bool) {
+	for _, c := range calls {
+		if c.round == r && isSent(c) {
+			r.queues.enqueue(c)
+		}
+	}
+}
+
+// commit describes the commit of a round that has been closed.
+func (r *Round) commit(now ports.Instant) *Commit {
+	written := r.sum.writes.View()
+	commit := &Commit{Calls: slices.Clone(r.calls), Writes: r.sum.writes, Locks: r.sum.locks.Take()}
+	terms := &commit.Terms
+	terms.abortAt = r.GiveUpAt(now)
+	for _, c := range r.calls {
+		commit.Deadline = max(commit.Deadline, c.deadline)
+		commit.Reads.Add(c.run.keys, c.run.ranges)
+		if limit := c.run.Within; limit > 0 && (terms.within == 0 || limit < terms.within) {
+			terms.within = limit
+		}
+	}
 	for at := written.Ascend(ports.KeyRange{}); at.Valid(); at.Next() {
 		if commit.Primary == nil {
 			commit.Primary = at.Key()
@@ -72,168 +108,75 @@ func (b *Batch) Close(now ports.Instant) *Commit {
 	return commit
 }
 
-// validates reports whether the commit validates the reads of an accepted call.
-func (b *Batch) validates(c *Call) bool { return c.follows || c.hasTimestamp || b.config.Serializable }
-
-// within returns the shortest limit of the accepted runs, or 0.
-func (b *Batch) within() (limit time.Duration) {
-	for _, c := range b.accepted {
-		if c.within > 0 && (limit == 0 || c.within < limit) {
-			limit = c.within
-		}
-	}
-	return limit
-}
-
-// removeInterrupted takes back the runs of the accepted calls that have left, and the reruns that may have seen them.
-func (b *Batch) removeInterrupted() {
-	if !slices.ContainsFunc(b.accepted, func(c *Call) bool { return c.state != Accepted }) {
-		return
-	}
-	all, lostWrites := b.accepted, false
-	b.accepted = nil
-	b.reset()
-	for _, c := range all {
-		switch {
-		case c.state != Accepted:
-			lostWrites = lostWrites || c.hasWrites()
-		case c.isRerun && lostWrites:
-			b.wake(c, Postponed)
-		default:
-			b.accepted = append(b.accepted, c)
-			b.add(&c.lastRun)
-		}
-	}
-}
-
-// Expire makes the accepted calls leave whose deadlines have passed during the commit. It returns the next such
-// deadline.
-func (b *Batch) Expire(now ports.Instant) (next ports.Instant) {
-	next = ports.Never
-	for _, c := range b.accepted {
-		switch {
-		case c.state != Accepted:
-		case c.deadline <= now:
-			c.Leave(now)
-			b.changed = append(b.changed, c)
-		default:
-			next = min(next, c.deadline)
-		}
-	}
-	return next
-}
-
-// Result is the result of a batch's commit.
+// Result is the result of a round's commit.
 type Result struct {
 	Outcome txn.Outcome
 	// Cause is the key, or else the scanned range, on which the commit was aborted. It is nil if that is not known.
 	Cause *serial.Change
-	// Unanswered and Since are the results of [txn.Commit.Unanswered].
+	// Unanswered is the result of [txn.Commit.Unanswered].
 	Unanswered []ports.KeyRange
-	Since      ports.Instant
 }
 
-// Finish takes the result of the commit. It returns the batches in which calls try again, and the batch that leaves a
-// lane which is no longer blocked. These admit no new calls, which could bring the same trouble, except in a [Lane].
+// Finish takes the result of the commit, and ends the round. A round that has got no start_ts counts as aborted. Finish
+// returns the calls whose keys have caused an abort.
 //
-// The calls that have caused the abort try again together after a backoff, and so do the others, at once. A single such
-// call runs alone, or after a conflict soon does. If the cause is not known, only the calls that follow another
-// stay together. An abort names only one locked key, and a batch can have many. So after a second held lock, only the
-// calls that share a key stay together.
-func (b *Batch) Finish(now ports.Instant, result *Result, random *sm.Rand) (retries []*Batch) {
-	calls := slices.DeleteFunc(slices.Clone(b.accepted), func(c *Call) bool { return c.state != Accepted })
-	b.noteResult(now, calls, result)
-	if result.Outcome.Kind == txn.Aborted {
-		retries = b.regroup(now, calls, result, random)
-		calls = nil
+// Those calls back off, while the others go ahead. All of them then join only rounds of half the size, so that each
+// ends up with a transaction of its own, as behind a mutex. That would not help after a conflict on a key that all have
+// written, which therefore leaves the size as it is.
+func (r *Round) Finish(now ports.Instant, result *Result, random *sm.Rand) (suspects []*Call) {
+	defer r.release()
+	calls := slices.DeleteFunc(r.calls, func(c *Call) bool { return c.round != r })
+	o := &result.Outcome
+	if o.Kind == txn.Aborted {
+		suspects = r.blame(calls, now, result, random)
 	}
-	if next := b.config.blocked.reopen(b.lane); next != nil && len(next.calls) > 0 {
-		retries = append(retries, next)
-	}
-	b.end()
-	b.accepted = nil
 	for _, c := range calls {
 		switch {
-		case result.Outcome.Kind == txn.Committed:
-			b.wake(c, Finished)
-		case c.hasWrites():
-			b.wake(c, Unknown)
+		case c.round != r:
+		case o.Kind == txn.Committed:
+			c.round = nil
+			r.queues.wake(c, Finished)
+		case o.Kind == txn.Unknown && c.run.hasWrites():
+			c.round = nil
+			r.queues.wake(c, Unknown)
 		default:
-			c.failures++
-			b.wake(c, Postponed)
+			r.queues.enqueue(c)
 		}
 	}
-	return retries
+	return suspects
 }
 
-// regroup divides the calls of an aborted commit.
-func (b *Batch) regroup(now ports.Instant, calls []*Call, result *Result, random *sm.Rand) []*Batch {
-	failure, isSuspect := &result.Outcome.Failure, b.suspects(result)
-	isKnown := slices.ContainsFunc(calls, isSuspect)
-	isConflict := failure.Code == sm.FailConflict && result.Cause != nil
-	isHeld := b.isHeldLock(result)
-	var suspects, others []*Call
+// blame lowers the limits of the calls of an aborted round, and lets those back off that have caused the abort.
+func (r *Round) blame(calls []*Call, now ports.Instant, result *Result, random *sm.Rand) (suspects []*Call) {
+	var conflict []byte
+	if result.Cause != nil && result.Outcome.Failure.Code == sm.FailConflict {
+		conflict = result.Cause.Key
+	}
+	isCommon := conflict != nil && !slices.ContainsFunc(calls, func(c *Call) bool {
+		return c.run.hasWrites() && !c.run.hasWritten(conflict)
+	})
 	for _, c := range calls {
-		switch {
-		case !isConflict:
-			c.failures++
-		case isSuspect(c), c.writesAny(b.contested.Commits):
-			c.contends, c.leaveAt = true, c.deadline
+		if !isCommon {
+			c.limit = max(len(calls)/2, 1)
 		}
-		switch {
-		case isSuspect(c), !isKnown && c.follows:
+		if c.state == Accepted && c.run.hasCaused(result) {
 			suspects = append(suspects, c)
-		case isKnown && (c.contends || !isHeld || !b.followsHeldLock):
-			others = append(others, c)
-		default:
-			b.wake(c, Alone)
 		}
 	}
-	if len(suspects) == 1 && isConflict {
-		suspects[0].failures++ // alone, it can wait for a lock
-	} else if len(suspects) == 1 {
-		b.wake(suspects[0], Alone)
-		suspects = nil
+	if len(suspects) == 0 {
+		return nil
 	}
-	backoff, _ := b.retry.Next(&result.Outcome, now, ports.Never, random)
-	if e := failure.KeyError; e != nil && e.ConflictCommitTS != 0 && len(suspects) > 0 {
-		backoff /= time.Duration(len(suspects)) // they try as often as they would alone, or single rivals would starve them
+	backoff, _ := suspects[0].retry.Next(&result.Outcome, now, ports.Never, random)
+	if e := result.Outcome.Failure.KeyError; e != nil && e.ConflictCommitTS != 0 {
+		backoff /= time.Duration(len(suspects)) // they try as often as they would alone, or rivals would starve them
 	}
-	apart, together := New(b.config), New(b.config)
-	apart.lane = b.lane // the commit may not have tried their ranges, which therefore stay blocked
-	apart.followsHeldLock = isHeld
-	together.notBefore, together.retry = now.Add(backoff), b.retry
-	return b.repeat(b.repeat(nil, now, others, apart), now, suspects, together)
-}
-
-// suspects returns a test for the calls that have caused an abort.
-func (b *Batch) suspects(result *Result) func(*Call) bool {
-	if cause := result.Cause; cause != nil {
-		return func(c *Call) bool { return c.hasWritten(cause.Key) || b.validates(c) && c.hasRead(*cause) }
-	}
-	if within := b.within(); within > 0 && result.Outcome.Failure.Code == sm.FailTxnTooOld {
-		return func(c *Call) bool { return c.within == within }
-	}
-	return func(c *Call) bool { return slices.ContainsFunc(result.Unanswered, c.writesIn) }
-}
-
-// repeat lets calls try again, as far as they may, in the empty batch rest, which it seals. A call of another lane
-// joins that lane instead, with the same backoff. repeat appends the batches that calls have joined to retries.
-func (b *Batch) repeat(retries []*Batch, now ports.Instant, calls []*Call, rest *Batch) []*Batch {
-	for _, c := range calls {
-		next := rest
-		if l := b.config.blocked.laneOf(c, now); l != nil && l != rest.lane {
-			next = l.gathering(b.config)
+	for _, c := range suspects {
+		if !isCommon {
+			c.limit = min(c.limit, len(suspects))
 		}
-		start := max(now, next.notBefore, min(rest.notBefore, next.startBy))
-		if !c.MayJoin(start, &b.config.Pace) || !next.Add(c, start) {
-			b.wake(c, Alone)
-			continue
-		}
-		if next.notBefore, next.retry = start, rest.retry; !slices.Contains(retries, next) {
-			retries = append(retries, next)
-		}
+		c.retry, c.peers = suspects[0].retry, suspects
+		c.backOff(conflict, now.Add(backoff))
+		r.queues.wake(c, BackingOff)
 	}
-	rest.phase = sealed
-	return retries
+	return suspects
 }

@@ -16,6 +16,8 @@ type plainTxn struct {
 
 func (t *plainTxn) get(k int) string { return t.data[k] }
 
+func (t *plainTxn) getOutside(k int) string { return t.data[k] }
+
 func (t *plainTxn) scan(from int) (found string) {
 	for k := from; k < len(t.data); k++ {
 		if t.data[k] != "" {
@@ -51,6 +53,8 @@ type record struct {
 	// The run must see at least the first minCommits commits. That of a rival sees none.
 	minCommits int
 	isRival    bool
+	// isShared is set for a run in a round. If it is part of a commit, it must see all that precedes it.
+	isShared bool
 	// counts is set if the run's caller has got its result, or an unknown outcome.
 	counts bool
 }
@@ -78,11 +82,10 @@ func (r *record) after(snapshot, current data) (result, version) {
 	return got, next
 }
 
-// oracle looks for an order of the runs in which each has snapshot isolation, or is serializable. Other clients can see
-// each stored version, so the order must pass through all of them. That rules out a long fork.
+// oracle looks for an order of the runs in which each has snapshot isolation. Other clients can see each stored
+// version, so the order must pass through all of them. That rules out a long fork.
 type oracle struct {
-	serializable bool
-	stored       []version
+	stored []version
 	// readers are the runs that have returned a result without a commit.
 	readers []*record
 }
@@ -125,7 +128,7 @@ func (o *oracle) extend(order []state, commit int, missing []*record) bool {
 // follow returns the state after a run that reads order[at], and commits after the whole order, if it can do so.
 func (o *oracle) follow(order []state, at int, r *record) (state, bool) {
 	last := order[len(order)-1]
-	if r.isRival && at > 0 || order[at].commits < r.minCommits || o.serializable && !r.isRival && at < len(order)-1 {
+	if r.isRival && at > 0 || order[at].commits < r.minCommits || r.isShared && at < len(order)-1 {
 		return state{}, false
 	}
 	got, next := r.after(order[at].data, last.data)

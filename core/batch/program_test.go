@@ -2,6 +2,7 @@ package batch_test
 
 import (
 	"fmt"
+	"math/bits"
 	"strings"
 
 	"github.com/tikvx/tikvx/core/batch"
@@ -17,6 +18,9 @@ type data [3]string
 type keySet uint8
 
 func keyOf(k int) []byte { return []byte{'a' + byte(k)} }
+
+// first returns the first key of a set that is not empty.
+func (s keySet) first() []byte { return keyOf(bits.TrailingZeros8(uint8(s))) }
 
 func indexOf(key []byte) int { return int(key[0] - 'a') }
 
@@ -35,18 +39,21 @@ func (d data) pairs(rng ports.KeyRange) (pairs []ports.KV) {
 //	ga  get a      sa  scan from a on    ?  fail if the last read has found a value
 //	pa  put a      ia  insert a          .  succeed if the last read has found a value
 //	da  delete a   la  lock a            ,  succeed if it has found none
-//	t   get a timestamp                  u  need a transaction of its own
+//	t   get a timestamp                  x  panic if the last read has found a value
+//	oa  get a through the client         u  need a transaction of its own
 type program string
 
 // result is what a function's caller learns. Its log has all reads.
 type result struct {
-	log    string
-	failed bool
+	log              string
+	failed, panicked bool
 }
 
 // transaction is what a program runs in.
 type transaction interface {
 	get(k int) string
+	// getOutside reads a key through the client. A program may do so once, before it writes that key.
+	getOutside(k int) string
 	scan(from int) string
 	// write performs one of the verbs p, i, d and l. It returns false if it inserts a key that the program has put.
 	write(verb byte, k int, value string) bool
@@ -66,6 +73,9 @@ func (p program) run(name string, tx transaction) (r result) {
 		case 'g':
 			last = tx.get(k)
 			r.log += "(" + last + ")"
+		case 'o':
+			last = tx.getOutside(k)
+			r.log += "(" + last + ")"
 		case 's':
 			last = tx.scan(k)
 			r.log += "(" + last + ")"
@@ -73,25 +83,28 @@ func (p program) run(name string, tx transaction) (r result) {
 			r.failed = !tx.write(verb, k, name+r.log)
 		case '?':
 			r.failed = last != ""
+		case 'x':
+			r.failed, r.panicked = last != "", last != ""
 		}
 		if r.failed {
 			return r
 		}
 	}
 	if tx.hasDuplicate() {
-		return result{r.log + " duplicate", true}
+		return result{log: r.log + " duplicate", failed: true}
 	}
 	return r
 }
 
 func (p program) has(verb string) bool { return strings.Contains(string(p), verb) }
 
-// sharedRun is a transaction in a batch. It uses the package as the client does.
+// sharedRun is a transaction in a round. It uses the package as the client does.
 type sharedRun struct {
-	snapshot      data
-	earlier       batch.Earlier
-	writes, locks buffer.Buffer
-	reads         serial.ReadSet
+	// outside is what a read through the client finds.
+	snapshot, outside data
+	earlier           batch.Earlier
+	writes, locks     buffer.Buffer
+	reads             serial.ReadSet
 }
 
 func (r *sharedRun) get(k int) string {
@@ -109,6 +122,8 @@ func (r *sharedRun) get(k int) string {
 	r.reads.Key(keyOf(k), 1, seen)
 	return string(value)
 }
+
+func (r *sharedRun) getOutside(k int) string { return r.outside[k] }
 
 func (r *sharedRun) scan(from int) (found string) {
 	rng, merged := ports.KeyRange{Start: keyOf(from)}, r.snapshot
@@ -139,28 +154,20 @@ func (r *sharedRun) write(verb byte, k int, value string) bool {
 	return true
 }
 
-// hasDuplicate leaves the stored keys to the commit in a run on top of earlier writes.
-func (r *sharedRun) hasDuplicate() bool {
-	own := r.writes.View()
-	duplicate, unwritten := r.earlier.Inserts(&own)
-	for _, key := range unwritten {
-		if r.earlier.IsEmpty() && r.snapshot[indexOf(key)] != "" {
-			duplicate = key
-		}
-	}
-	if duplicate != nil {
-		r.reads.Key(duplicate, 1, serial.Existence(true))
-	}
-	return duplicate != nil
-}
+// hasDuplicate leaves that to summary.
+func (r *sharedRun) hasDuplicate() bool { return false }
 
-// summary describes the run of a program to the package.
-func (r *sharedRun) summary(p program, got result) *batch.Run {
-	run := &batch.Run{Writes: r.writes.View(), Locks: r.locks.View(), Reads: &r.reads, HasTimestamp: p.has("t")}
-	if p.has("u") {
-		run.Ending = batch.Unshareable
-	} else if got.failed {
-		run.Ending = batch.Failed
+// summary describes the run of a program to the package, and fails its result for a duplicate. Only a run without
+// earlier writes knows the stored keys, so the commit must find the others.
+func (r *sharedRun) summary(p program, got *result) *batch.Run {
+	run := &batch.Run{
+		Writes: r.writes.View(), Locks: r.locks.View(), Failed: got.failed,
+		NeedsOwnTxn: p.has("u"), HasTimestamp: p.has("t"), ClientHasRead: p.has("o"),
+	}
+	run.SetReads(&r.reads)
+	isStored := func(key []byte) bool { return r.earlier.IsEmpty() && r.snapshot[indexOf(key)] != "" }
+	if !got.failed && r.earlier.CheckInserts(run, 1, isStored) != nil {
+		*got = result{log: got.log + " duplicate", failed: true}
 	}
 	return run
 }

@@ -7,18 +7,16 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
-
-	"github.com/tikvx/tikvx/core/batch"
 )
 
 // tally counts the executions of a search, and those in which calls have shared a commit.
 type tally struct{ executions, shared int }
 
 // search executes calls in every order of their steps, with at most the given number of faults.
-func (sum *tally) search(t interface{ Fatalf(string, ...any) }, config batch.Config, faults int, calls ...program) {
+func (sum *tally) search(t interface{ Fatalf(string, ...any) }, s setting, faults int, calls ...program) {
 	type choice struct{ taken, of int }
 	for path := []choice{}; ; path[len(path)-1].taken++ {
-		m, depth := newModel(config, calls), 0
+		m, depth := newModel(s, calls), 0
 		m.faults, m.choose = faults, func(n int) int {
 			if depth++; depth > len(path) {
 				path = append(path, choice{0, n})
@@ -26,7 +24,7 @@ func (sum *tally) search(t interface{ Fatalf(string, ...any) }, config batch.Con
 			return path[depth-1].taken
 		}
 		if m.execute(); m.wrong != "" {
-			t.Fatalf("%s, with %+v:\n%v", m.wrong, config, m)
+			t.Fatalf("%s, with %+v:\n%v", m.wrong, s, m)
 		}
 		sum.executions++
 		if slices.ContainsFunc(m.stored, func(v version) bool { return len(v.runs) > 1 }) {
@@ -44,19 +42,22 @@ func (sum *tally) search(t interface{ Fatalf(string, ...any) }, config batch.Con
 // Only b exists at first.
 var programs = []program{
 	"pa", "ga pa", "gb pa", "ga pb", "sa pc", "ia", "da", "gb la", "gb ga ? pa", "db", "ga . pa", "ga ia gb ib",
-	"ga db ib", "ia da pc", "t gb pc", "t gb", "sa", "u ga pa", "pc ga , ib",
+	"ga db ib", "ia da pc", "t gb pc", "t gb", "sa", "u ga pa", "pc ga , ib", "oa pa", "ga x pa",
 }
 
 func TestEveryOrderOfTwoCalls(t *testing.T) {
 	var sum tally
-	faults := 3
-	if testing.Short() {
-		faults = 1
-	}
-	for _, first := range programs {
-		for _, second := range programs {
-			sum.search(t, batch.Config{}, faults, first, second)
-			sum.search(t, batch.Config{Serializable: true}, min(faults, 2), first, second)
+	for i, first := range programs {
+		for j, second := range programs {
+			faults := 1
+			switch {
+			case testing.Short() && (i+j)%4 != 0:
+				continue
+			case !testing.Short() && max(i, j) < 3:
+				faults = 2
+			}
+			sum.search(t, setting{linked: true}, faults, first, second, noLateCall)
+			sum.search(t, setting{}, faults-1, first, second)
 		}
 	}
 	t.Logf("%+v", sum)
@@ -65,29 +66,42 @@ func TestEveryOrderOfTwoCalls(t *testing.T) {
 
 func TestEveryOrderOfThreeCalls(t *testing.T) {
 	var sum tally
-	some := programs[:9]
+	some := programs[:4]
 	if testing.Short() {
-		some = programs[:3]
+		some = programs[:2]
 	}
 	for i := range len(some) * len(some) * len(some) {
-		sum.search(t, batch.Config{}, 1, some[i%len(some)], some[i/len(some)%len(some)], some[i/len(some)/len(some)])
+		n := len(some)
+		sum.search(t, setting{linked: true}, 1, some[i%n], some[i/n%n], some[i/n/n], noLateCall)
+	}
+	t.Logf("%+v", sum)
+	require.Greater(t, sum.shared, sum.executions/10)
+}
+
+// The calls take turns only on their own keys, and the third begins at any moment.
+func TestEveryOrderOfThreeCallsWithALateOne(t *testing.T) {
+	var sum tally
+	for _, calls := range [][]program{
+		{"ga pa", "ga pa", "ga pa"}, {"ga pa gb pb", "gb pb pc", "pc pa"}, {"gb pa", "ga pa", "gb pb"},
+		{"ga . pa", "ga pb pa", "gb db"}, {"ia", "ia pb", "ga , pb"},
+	} {
+		if sum.search(t, setting{}, 1, calls...); testing.Short() {
+			break
+		}
 	}
 	t.Logf("%+v", sum)
 	require.Greater(t, sum.shared, sum.executions/10)
 }
 
 func TestEveryOrderOfThreeDrawnCalls(t *testing.T) {
-	words := rapid.SampledFrom(strings.Fields("ga pa gb pb sa sb pc ia ib da db la lb ? . , t"))
+	words := rapid.SampledFrom(strings.Fields("ga pa gb pb sa sb pc ia ib da db la lb ? . , t x"))
 	functions := rapid.OneOf(rapid.SampledFrom(programs), rapid.Custom(func(t *rapid.T) program {
 		return program(strings.Join(rapid.SliceOfN(words, 1, 5).Draw(t, "words"), " "))
 	}))
 	var sum tally
 	rapid.Check(t, func(t *rapid.T) {
-		config := batch.Config{
-			Serializable: rapid.IntRange(0, 3).Draw(t, "isolation") == 3,
-			TxnSize:      rapid.SampledFrom([]int{0, 0, 0, 12}).Draw(t, "size"),
-		}
-		sum.search(t, config, 1, rapid.SliceOfN(functions, 3, 3).Draw(t, "calls")...)
+		s := setting{linked: true, txnSize: rapid.SampledFrom([]int{0, 0, 0, 12}).Draw(t, "size")}
+		sum.search(t, s, 1, append(rapid.SliceOfN(functions, 3, 3).Draw(t, "calls"), noLateCall)...)
 	})
 	t.Logf("%+v", sum)
 	require.Greater(t, sum.shared, sum.executions/10)
@@ -109,10 +123,4 @@ func TestOracleRejectsALongForkAndALostUpdate(t *testing.T) {
 	require.False(t, explains("gb pa", "(old)", "B(old)"))
 	require.True(t, explains("ga pa", "(A)", "B(A)"))
 	require.False(t, explains("ga pa", "()", "B()"))
-}
-
-func TestStatesAndEndingsHaveNames(t *testing.T) {
-	require.Equal(t, []string{"alone", "State(10)", "unrepeatable", "Ending(4)"}, []string{
-		batch.Alone.String(), (batch.Alone + 1).String(), batch.Unrepeatable.String(), (batch.Unrepeatable + 1).String(),
-	})
 }

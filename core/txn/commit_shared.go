@@ -29,9 +29,6 @@ func (c *Commit) fastestMode(env *sm.Env) Mode {
 // stepUntilOverdue is the step of a commit with [Params].AbortAt.
 func (c *Commit) stepUntilOverdue(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	isStart := c.state == commitIdle && ev.Kind == ports.EventStart
-	if isStart || ev.Kind == ports.EventReply && ev.Reply != nil && ev.Reply.Region() == nil {
-		c.servedAt = ev.Now
-	}
 	if ev.Kind == ports.EventTimer && c.abortTimer != 0 && ev.Tok.Gen == c.abortTimer {
 		c.overdue, c.abortTimer = true, 0
 	} else {
@@ -69,8 +66,5 @@ func (c *Commit) noteUnanswered(env *sm.Env) {
 }
 
 // Unanswered returns the key ranges whose prewrites were still in progress when the commit was aborted for
-// [Params].AbortAt. Their bounds may be borrowed from the write buffer. since is when the commit began, or a store
-// last served one of its requests.
-func (c *Commit) Unanswered() (ranges []ports.KeyRange, since ports.Instant) {
-	return c.unanswered, c.servedAt
-}
+// [Params].AbortAt. Their bounds may be borrowed from the write buffer.
+func (c *Commit) Unanswered() []ports.KeyRange { return c.unanswered }

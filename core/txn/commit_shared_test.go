@@ -32,7 +32,6 @@ func TestOverdueCommitNamesItsUnansweredRegions(t *testing.T) {
 	smtest.Contract(t, r.c)
 	r.Play(fmt.Sprint("timer #", r.c.abortTimer))
 	require.Equal(t, []any{Aborted, sm.FailDeadline}, []any{r.c.Outcome().Kind, r.c.Outcome().Failure.Code})
-	regions, since := r.c.Unanswered()
-	require.Equal(t, []any{[]ports.KeyRange{{End: []byte("m")}}, began}, []any{regions, since})
+	require.Equal(t, []ports.KeyRange{{End: []byte("m")}}, r.c.Unanswered())
 	smtest.Contract(t, r.c)
 }
