@@ -340,6 +340,7 @@ func TestEveryCallIsObserved(t *testing.T) {
 		// These delegate to a function that calls observe.
 		"Raw.CompareAndSwap": "swap", "Raw.PutIfAbsent": "swap", "Raw.CompareAndDelete": "swap",
 		"Client.ResolveOutcome": "named", "Client.AbortTxn": "named",
+		"Client.UpdateValue": "Update", "Client.ViewValue": "View", "Client.BatchValue": "Batch",
 	}
 	fset, missing := token.NewFileSet(), []string{}
 	names, err := filepath.Glob("*.go")

@@ -301,6 +301,23 @@ func TestSeekReadsOnlyWhatItsPageLacks(t *testing.T) {
 	})
 }
 
+// To place a locked key that its page lacks, the iterator has already taken the next pair from the page.
+func TestSeekAfterALockedKeyMissesNoPair(t *testing.T) {
+	withCluster(t, func(t *testing.T, _ *cluster, db *Client) {
+		putDigits(t, db)
+		tx, err := db.Begin(t.Context(), Pessimistic())
+		require.NoError(t, err)
+		it := tx.Iterator(t.Context())
+		require.True(t, it.Next())
+		put(t, db, "d0x=locked")
+		_, err = tx.GetForUpdate(t.Context(), b("d0x"))
+		require.NoError(t, err)
+		require.Equal(t, "d0x=locked", takePair(it, it.Next()))
+		require.Equal(t, "d1=1", takePair(it, it.Seek(b("d1"))))
+		require.Equal(t, "d0x=locked", takePair(it, it.Seek(b("d0a"))))
+	})
+}
+
 func TestSeekRestartsASample(t *testing.T) {
 	withCluster(t, func(t *testing.T, _ *cluster, db *Client) {
 		putDigits(t, db)
