@@ -40,6 +40,7 @@ func methodRows() map[string]row {
 		"Savepoint.Before": local, "Savepoint.Release": local, "Savepoint.Rollback": local, "Savepoint.Writes": local,
 		"Iterator.Close": local, "Iterator.Err": local, "Iterator.Key": local, "Iterator.Value": local,
 		"Iterator.Next": {reason: "the rows of the three methods that return an iterator call it"},
+		"Iterator.Seek": {reason: "it changes only the memory of its receiver, and then calls Next"},
 
 		"Client.CachedRegions": shared, "Client.Done": shared, "Client.FlightRecord": shared, "Client.Health": shared,
 		"Client.Usage": shared, "Client.Waiting": shared, "Hold.Lost": shared, "Lease.Context": shared,
@@ -312,5 +313,9 @@ func leaseRows() map[string]row {
 		"Lease.Update": race(txnData, holds(fencedWrite), func(s scene) string {
 			return sees(s, s.w, s.db, "k")
 		}, "+/. +/k"),
+		"Lease.Begin": race(txnData, holds(func(ctx context.Context, l *lease.Lease) error {
+			tx := must(l.Begin(ctx))
+			return errors.Join(tx.Put([]byte("k"), newValue), errorOf(tx.Commit(ctx)))
+		}), func(s scene) string { return sees(s, s.w, s.db, "k") }, "+/. +/k"),
 	}
 }
