@@ -173,6 +173,7 @@ var guarantees = []guarantee{
 	{"Fenced writes", []string{
 		"app/lease/TestFenceStopsAHolderThatHasNotNoticedItsSuccessor", "app/lease/TestFenceStopsALateOnePhaseCommit",
 		"app/lease/TestEveryKindOfTransactionIsFenced", "app/lease/TestFencedTransactionSendsTheRequestsOfAPlainOne",
+		"app/lease/TestExpiryIsNoFenceAfterRelease", "app/lease/TestBegunTransactionCannotCommitAfterATakeover",
 	}},
 	{"Tokens increase", []string{
 		"app/lease/TestLeadCampaignsAgainAfterALoss", "app/lease/TestLateRenewalDoesNotReviveAToken",
