@@ -106,6 +106,15 @@ func TestConflictsNeedAReason(t *testing.T) {
 	require.Empty(t, x.checkUnexplainedFailure(&s, 0, &edge{conflict: ports.MaxTimestamp}))
 }
 
+func TestCancelledCallIsNoReasonForAnAbort(t *testing.T) {
+	x := New(config(0, 0))
+	var s state
+	s.spent[Cancel] = 1
+	require.Contains(t, x.checkUnexplainedFailure(&s, 0, &edge{aborted: true}), "no lock has expired")
+	s.spent[Forget] = 1
+	require.Empty(t, x.checkUnexplainedFailure(&s, 0, &edge{aborted: true}))
+}
+
 // A commit, and a call of a transaction that holds locks, may fail as too old only after the transaction's time limit.
 func TestTooOldNeedsAPassedLimit(t *testing.T) {
 	// earlyClock gives the client timestamps from after the limit, although the oracle's time has not advanced.

@@ -243,10 +243,16 @@ func (c *client) checkTerminal(e *engine, expired bool) string {
 // transaction then cannot have lost its locks. A write conflict requires another transaction that was not yet committed
 // at the read timestamp, or an unchanged entry that the call has found to be wrong. A serializable commit may also give
 // way to a lock that it cannot push, whose commit_ts it cannot know. A shared commit gives way to any live lock.
+//
+// A cancelled call is no reason for an abort, because it must leave the locks of earlier calls in place.
 func (x *Explorer) checkUnexplainedFailure(s *state, member int, e *edge) string {
 	existed := func(key string) bool { return s.engine.visible(key, e.to.start).exists() }
+	spent := s.spent
+	if e.aborted {
+		spent[Cancel] = 0
+	}
 	switch {
-	case s.leaps != 0 || s.spent != Budget{} || x.aborting:
+	case s.leaps != 0 || spent != Budget{} || x.aborting:
 		return ""
 	case e.aborted:
 		return "aborted as if it had ended, and no lock has expired"
