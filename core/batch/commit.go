@@ -49,10 +49,7 @@ func (r *Round) Close(now ports.Instant) *Commit {
 		return nil
 	}
 	if c := r.current; c != nil && c.state != Ready {
-		c.round, c.isSlow = nil, true
-		if c.state == Alone {
-			c.state = Outside
-		}
+		r.evict(c)
 	}
 	r.stopRuns()
 	kept := r.accepted
@@ -68,6 +65,21 @@ func (r *Round) Close(now ports.Instant) *Commit {
 		return nil
 	}
 	return r.commit(now)
+}
+
+// evict takes the turn from a function that has used up its allowance. The functions behind it may hang at the same
+// obstacle, and would each hold the turn for as long. So they first run again without one.
+func (r *Round) evict(slow *Call) {
+	slow.round, slow.skipsTurn = nil, true
+	if slow.state == Alone {
+		slow.state = Outside
+	}
+	for _, c := range r.calls[r.started:] {
+		if c.round == r {
+			c.round = nil
+			r.queues.wake(c, Outside)
+		}
+	}
 }
 
 // requeue sends those of some calls back to their queues that are still in the round, and for which isSent holds.
@@ -120,9 +132,9 @@ type Result struct {
 // Finish takes the result of the commit, and ends the round. A round that has got no start_ts counts as aborted. Finish
 // returns the calls whose keys have caused an abort.
 //
-// Those calls back off, while the others go ahead. All of them then join only rounds of half the size, so that each
-// ends up with a transaction of its own, as behind a mutex. That would not help after a conflict on a key that all have
-// written, which therefore leaves the size as it is.
+// Those calls back off, while the others go ahead. All of them then join only rounds of a quarter of the size, so that
+// each soon has a transaction of its own, as behind a mutex. That would not help after a conflict on a key that all
+// have written, which therefore leaves the size as it is.
 func (r *Round) Finish(now ports.Instant, result *Result, random *sm.Rand) (suspects []*Call) {
 	defer r.release()
 	calls := slices.DeleteFunc(r.calls, func(c *Call) bool { return c.round != r })
@@ -157,7 +169,7 @@ func (r *Round) blame(calls []*Call, now ports.Instant, result *Result, random *
 	})
 	for _, c := range calls {
 		if !isCommon {
-			c.limit = max(len(calls)/2, 1)
+			c.limit = max(len(calls)/4, 1)
 		}
 		if c.state == Accepted && c.run.hasCaused(result) {
 			suspects = append(suspects, c)

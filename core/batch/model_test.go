@@ -208,6 +208,9 @@ func (m *model) faultySteps() (steps []step) {
 		if c.runs > 0 && c.known < batch.Finished {
 			steps = append(steps, step{"leave", c.last.name, func() { m.leave(c); c.known = c.State() }})
 		}
+		if c.own != nil {
+			steps = append(steps, step{"meet a lock", c.last.name, func() { m.abortOwn(c, keyOf(0), true) }})
+		}
 	}
 	for _, r := range m.rounds {
 		steps = append(steps, m.faultsOf(r)...)
@@ -275,7 +278,7 @@ func (m *model) attempt(c *call) {
 		m.finishCall(c)
 		return
 	}
-	if m.queues.Claim(&c.Call, run) {
+	if m.queues.Claim(&c.Call, run); c.State() != batch.Queued {
 		c.own, c.snapshot = run, len(m.stored)-1
 	}
 	c.known = c.State()
@@ -291,8 +294,12 @@ func (m *model) commitOwn(c *call) {
 	if !m.hasFault && !m.linked {
 		m.failf("%s conflicts without a fault", c.last.name)
 	}
+	m.abortOwn(c, conflicts.first(), false)
+}
+
+func (m *model) abortOwn(c *call, key []byte, isLocked bool) {
 	c.own = nil
-	m.queues.Abort(&c.Call, conflicts.first(), 0)
+	m.queues.Abort(&c.Call, batch.Conflict{Key: key, IsLocked: isLocked}, 0)
 	c.known = c.State()
 }
 

@@ -85,21 +85,18 @@ func TestFunctionHasAQuarterOfTheMostUrgentCallsTime(t *testing.T) {
 	}
 }
 
-func TestCallThatHasLostItsTurnIsAnUpdateWhileItsFunctionIsSlow(t *testing.T) {
-	for work, want := range map[time.Duration]batch.State{ms: batch.Queued, 300 * ms: batch.Outside} {
-		s := newScene()
-		slow := s.add("pa", time.Hour, 0)
-		r := s.open()
-		s.add("pa", time.Second, 0)
-		r.Close(r.CloseAt())
-		s.Advance(0)
-		run := summaryOf("pa")
-		run.Work = work
-		require.True(t, s.Claim(slow, run), "although the other call holds the key")
-		s.Abort(slow, []byte("a"), 0)
-		s.Join(slow)
-		require.Equal(t, want, slow.State())
-	}
+func TestCallThatHasLostItsTurnMakesOneAttemptOfUpdate(t *testing.T) {
+	s := newScene()
+	slow := s.add("pa", time.Hour, 0)
+	r := s.open()
+	s.add("pa", time.Second, 0)
+	r.Close(r.CloseAt())
+	s.Advance(0)
+	s.Claim(slow, summaryOf("pa"))
+	require.Equal(t, batch.Outside, slow.State(), "although the other call holds the key")
+	s.Abort(slow, batch.Conflict{Key: []byte("a"), IsLocked: true}, 0)
+	s.Join(slow)
+	require.Equal(t, batch.Queued, slow.State())
 }
 
 func TestFunctionThatIsKnownToBeSlowGetsNoTurn(t *testing.T) {
@@ -123,8 +120,8 @@ func TestCallsHoldNoKeyDuringABackoff(t *testing.T) {
 	require.Zero(t, s.Len())
 }
 
-func TestAbortHalvesRoundsUnlessAllCallsHaveWrittenItsKey(t *testing.T) {
-	for key, want := range map[string]int{"a": 8, "b": 4} {
+func TestAbortShrinksRoundsUnlessAllCallsHaveWrittenItsKey(t *testing.T) {
+	for key, want := range map[string]int{"a": 8, "b": 2} {
 		s := newScene()
 		for range 8 {
 			s.add("gb ga pa", time.Hour, 0)
@@ -142,7 +139,7 @@ func TestCallTakesTurnsOnTheKeyThatHasAbortedIt(t *testing.T) {
 	reader := s.add("gb pa", time.Hour, 0)
 	s.open()
 	s.Claim(reader, summaryOf("gb pa"))
-	s.Abort(reader, []byte("b"), 0)
+	s.Abort(reader, batch.Conflict{Key: []byte("b")}, 0)
 	s.add("pb", time.Hour, 0)
 	s.Join(reader)
 	s.Advance(0)
@@ -156,22 +153,29 @@ func TestCallGivesWayOnceAfterThreeQuartersOfItsTime(t *testing.T) {
 	require.Equal(t, []*batch.Call{young, old}, s.open().Calls())
 }
 
-func TestOnlyACallWithSeveralKeysFailsOnALock(t *testing.T) {
-	for p, want := range map[program]bool{"pa": false, "gb la pa": false, "pa lb": true, "pa db": true} {
-		require.Equal(t, want, summaryOf(p).FailsOnLock(), p)
+func TestOnlyACallWithOneKeyWaitsForALock(t *testing.T) {
+	for p, want := range map[program]batch.State{"gb la pa": batch.Outside, "pa lb": batch.Queued, "pa db": batch.Queued} {
+		s := newScene()
+		c := s.add(p, time.Hour, 0)
+		s.open()
+		s.Claim(c, summaryOf(p))
+		s.Abort(c, batch.Conflict{Key: []byte("a"), IsLocked: true}, 0)
+		s.Join(c)
+		require.Equal(t, want, c.State(), p)
 	}
 }
 
 func TestRunThatMayHaveReadElsewhereOverwritesNoEarlierWrite(t *testing.T) {
 	for p, isAccepted := range map[program]bool{
-		"pa": false, "da": false, "ga pa pb": false, "la pa": false, "ga pa": true, "sa pa": true, "ga pa db": true,
+		"pa": false, "da": false, "ga pa pb": false, "la pa": false, "la": false, "ga la": true, "pc": false,
+		"ga pa": true, "sa pa": true, "ga pa db": true,
 	} {
 		for _, sign := range []batch.Run{{Work: 100 * time.Microsecond}, {ClientHasRead: true}, {}} {
 			s := newScene()
-			first, second := s.add("pa pb", time.Hour, 0), s.add(p, time.Hour, 0)
+			first, second := s.add("pa pb lc", time.Hour, 0), s.add(p, time.Hour, 0)
 			s.open().Start(0)
 			first.Begin()
-			s.End(first, 0, summaryOf("pa pb"))
+			s.End(first, 0, summaryOf("pa pb lc"))
 			tx := &sharedRun{earlier: second.Begin()}
 			got := p.run("B", tx)
 			run := tx.summary(p, &got)

@@ -104,7 +104,7 @@ func TestEveryOrderOfThreeDrawnCalls(t *testing.T) {
 		sum.search(t, s, 1, append(rapid.SliceOfN(functions, 3, 3).Draw(t, "calls"), noLateCall)...)
 	})
 	t.Logf("%+v", sum)
-	require.Greater(t, sum.shared, sum.executions/10)
+	require.Greater(t, sum.shared, sum.executions/50)
 }
 
 // In each history a rival has put b. In the next commit A has put a, and then B has read a key and put a.

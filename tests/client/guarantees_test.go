@@ -73,7 +73,13 @@ var guarantees = []guarantee{
 	{"No result rests on uncommitted writes", []string{
 		"TestBatchCallReturnsNothingThatRestsOnAnAbortedWrite", "TestBatchIgnoresAPanicOverUncommittedWrites",
 	}},
-	{"Trouble stays with its call", []string{"TestBatchTroubleFailsNoOtherCall"}},
+	{"Trouble stays with its call", []string{
+		"TestBatchTroubleFailsNoOtherCall", "TestSlowFunctionsOfAHotKeyFailNoOtherCall",
+		"TestCallsOfALockedKeyDoNotHoldUpTheirOtherKeys",
+	}},
+	{"An unresponsive region blocks all keys of the calls that write to it", []string{
+		"TestBatchTroubleFailsNoOtherCall", "TestBatchServesOtherCallsBesideAStreamOfBlockedOnes",
+	}},
 	{"Calls share an outcome", []string{"TestBatchCallsShareAnUnknownOutcome", "TestBatchCallsKeepTheirOwnDeadlines"}},
 	{"Serializable", []string{
 		"TestSerializablePreventsWriteSkew", "TestAnomaliesOfEachIsolationLevel", "TestFailedValidationNamesTheRead",

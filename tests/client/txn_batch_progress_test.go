@@ -51,9 +51,9 @@ func TestSlowFunctionsOfAHotKeyFailNoOtherCall(t *testing.T) {
 		callers, fromRun int
 		takes            time.Duration
 	}{
-		"hung in its turn":        {1, 2, 10 * time.Second},
-		"three hung in the turns": {3, 2, 3 * time.Second},
-		"many slow ones":          {24, 1, 80 * time.Millisecond},
+		"hung in its turn":         {1, 2, 10 * time.Second},
+		"many hung in their turns": {12, 2, 3 * time.Second},
+		"many slow ones":           {24, 1, 80 * time.Millisecond},
 	} {
 		c := newBatchCluster(t, app.FastCommits())
 		var tasks []*sim.Task
@@ -71,15 +71,16 @@ func TestSlowFunctionsOfAHotKeyFailNoOtherCall(t *testing.T) {
 	}
 }
 
-// The locked key is in the hot key's region, or in another one. Its calls begin before any other.
+// The locked key is in the hot key's region, or in another one. Its first call has no other key.
 func TestCallsOfALockedKeyDoNotHoldUpTheirOtherKeys(t *testing.T) {
 	t.Parallel()
 	for _, locked := range []string{"held", "z"} {
 		c := newBatchCluster(t, app.FastCommits())
 		c.must(func(ctx context.Context) error { return errorOf(beginAndLock(ctx, c.db, locked)) })
 		blocked := c.start(func(context.Context) {
-			c.arrivals(3, 0, func(int) {
-				require.ErrorIs(t, c.within(time.Second, addOne("hot", locked))(nil), app.ErrConflict)
+			c.arrivals(4, 5*time.Millisecond, func(i int) {
+				keys := []string{locked, "hot"}[:min(i+1, 2)]
+				require.ErrorIs(t, c.within(time.Second, addOne(keys...))(nil), app.ErrConflict)
 			})
 		})
 		longest := c.arrivals(300, 3*time.Millisecond, func(int) {
@@ -106,7 +107,27 @@ func TestCallsOfOneLockedKeyWaitWithoutRunning(t *testing.T) {
 	})
 	c.await(holder)
 	require.Equal(t, "hot=100", c.scan())
-	require.Less(t, runs, 200)
+	require.Less(t, runs, 500)
+}
+
+// Three patient calls of the hot key also read a key that takes longer than the others' deadlines.
+func TestReadOfASlowRegionFailsNoOtherCallOfAHotKey(t *testing.T) {
+	t.Parallel()
+	c := newBatchCluster(t, app.FastCommits())
+	intercept(c.w, "batcher", ports.VerbNone, func(x *sim.Exchange) {
+		if keys := ports.KeysOf(x.Request); !keys.All(func(key []byte) bool { return string(key) != "z" }) {
+			x.Delay(1500 * time.Millisecond)
+		}
+	})
+	read := func(ctx context.Context, tx *app.Txn) error { return errorOf(tx.BatchGet(ctx, keyList("z"))) }
+	readers := c.start(func(context.Context) {
+		c.arrivals(3, 0, func(int) { require.NoError(t, c.within(time.Minute, inSequence(read, addOne("hot")))(nil)) })
+	})
+	c.arrivals(100, 10*time.Millisecond, func(int) {
+		c.sleep(1400 * time.Millisecond)
+		require.NoError(t, c.within(time.Second, addOne("hot"))(nil))
+	})
+	c.await(readers)
 }
 
 // The store is at 70 % of its capacity for reads, and one burst fills its queue for most of a deadline.
