@@ -3,13 +3,16 @@ package client_test
 import (
 	"context"
 	"errors"
+	"strconv"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
+	"github.com/tikvx/tikvx/ports"
 )
 
 // pairReader is a transaction that reads the keys "a" and "b", which are equal in every snapshot.
@@ -178,4 +181,44 @@ func TestAbsenceUnderALostLockOfAnEarlierRunIsNotCommitted(t *testing.T) {
 		_, err := p.tx.Commit(w.Context())
 		require.True(w, tikvx.Retryable(err), "%v", err)
 	})
+}
+
+// Each key has changed before its lock, so the statement has read each at another timestamp, and needs a reread for
+// each. A caller that has time gets all keys released. One that has given up does not wait for all these reads.
+func TestRereadsOfAFailedStatementEndWithItsContext(t *testing.T) {
+	t.Parallel()
+	for name, giveUp := range map[string]func(context.Context, context.CancelFunc){
+		"in time":   nil,
+		"cancelled": func(_ context.Context, cancel context.CancelFunc) { cancel() },
+		"deadline":  func(ctx context.Context, _ context.CancelFunc) { <-ctx.Done() },
+	} {
+		run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+			p := &pairReader{w: w, db: db, tx: beginLocking(w, db, "order")}
+			ctx, cancel := context.WithTimeout(w.Context(), 3*time.Second)
+			defer cancel()
+			var failedAt time.Time
+			require.ErrorIs(w, p.tx.Statement(ctx, func(context.Context) error {
+				for i := range 30 {
+					key := strconv.Itoa(i)
+					commitPairs(w, db, key, "1")
+					w.NoErr(p.lock(key))
+					p.get(key)
+				}
+				for _, verb := range []ports.Verb{ports.VerbGet, ports.VerbBatchGet} {
+					w.Intercept(verb, func(x *sim.Exchange) { x.Delay(50 * time.Millisecond) })
+				}
+				if giveUp != nil {
+					giveUp(ctx, cancel)
+				}
+				failedAt = time.Now()
+				return errGivenUp
+			}), errGivenUp)
+			if giveUp == nil {
+				require.Equal(w, 1, storedLocks(w))
+			} else {
+				require.Less(w, time.Since(failedAt), 250*time.Millisecond, name)
+			}
+			w.NoErr(errorOf(p.tx.Commit(w.Context())))
+		})
+	}
 }
