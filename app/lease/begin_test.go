@@ -105,7 +105,9 @@ func TestReleaseDoesNotWaitForOpenOrFinishedTransactions(t *testing.T) {
 
 		began := time.Now()
 		w.release(l)
-		require.ErrorIs(w, errorOf(open.Commit(w.ctx)), ErrReleased, "a lock needs the lease as a write does")
+		_, err = open.Commit(w.ctx)
+		require.ErrorIs(w, err, ErrReleased, "a lock needs the lease as a write does")
+		require.EqualError(w, err, "tikvx: commit: cancelled: lease released")
 		second := w.acquire(w.bob)
 		w.NoErr(commitByHand(second, w.ctx, writeToken(second)))
 		require.Less(w, time.Since(began), 100*time.Millisecond)

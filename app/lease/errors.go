@@ -20,7 +20,7 @@ var (
 	// that fails with it may have committed while the lease was live: see [app.OutcomeOf].
 	ErrLost = errors.New("tikvx: lease lost")
 	// ErrReleased means that [Lease.Release] has ended the lease.
-	ErrReleased = errors.New("tikvx: lease released")
+	ErrReleased error = &errscope.Reason{Err: errors.New("tikvx: lease released")}
 	// ErrFormat means that a key has a value that is not the record of a lease.
 	ErrFormat = errscope.New("tikvx: not a lease: the key has other data")
 )
