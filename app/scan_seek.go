@@ -17,8 +17,10 @@ import (
 // or an error it returns false; see [Iterator.Err].
 //
 // [Limit] counts all pairs that Next and Seek have returned. With [Sample], each Seek reads a new page, and the count
-// restarts. A transaction's iterator still sees the writes as they were when it was created. For [Serializable], each
-// Seek begins a new scan, so the commit does not validate the keys that were skipped.
+// restarts. A transaction's iterator still sees the writes as they were when it was created.
+//
+// For [Serializable], each Seek begins a new scan, so the commit does not validate the keys that were skipped. Each of
+// these scans counts towards [MaxSerializableReads], and costs the commit a request, even if the Seek has sent none.
 func (i *Iterator) Seek(target []byte) bool {
 	s := &i.scan
 	if s.pages == nil {
