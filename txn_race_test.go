@@ -53,6 +53,7 @@ func TestCallsOfBatchTakeTurnsConcurrently(t *testing.T) {
 				err := db.Batch(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
 					pairs, err := tx.BatchGet(ctx, [][]byte{[]byte("list"), fmt.Append(nil, caller)})
 					list, _ := pairs.Get([]byte("list"))
+					err = errors.Join(err, tx.Put([]byte("list"), append(list, 'x')))
 					switch caller % 8 {
 					case 0:
 						callers.Go(cancel)
@@ -61,7 +62,7 @@ func TestCallsOfBatchTakeTurnsConcurrently(t *testing.T) {
 					case 2:
 						_, err = tx.ID()
 					}
-					return errors.Join(err, tx.Put([]byte("list"), append(list, 'x')))
+					return err
 				})
 				cancel()
 				if err == nil {

@@ -42,7 +42,7 @@ func (sum *tally) search(t interface{ Fatalf(string, ...any) }, s setting, fault
 // Only b exists at first.
 var programs = []program{
 	"pa", "ga pa", "gb pa", "ga pb", "sa pc", "ia", "da", "gb la", "gb ga ? pa", "db", "ga . pa", "ga ia gb ib",
-	"ga db ib", "ia da pc", "t gb pc", "t gb", "sa", "u ga pa", "pc ga , ib", "oa pa", "ga x pa",
+	"ga db ib", "ia da pc", "t gb pc", "t gb", "sa", "u ga pa", "pc ga , ib", "oa pa", "ga x pa", "pa db",
 }
 
 func TestEveryOrderOfTwoCalls(t *testing.T) {

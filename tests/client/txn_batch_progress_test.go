@@ -52,7 +52,7 @@ func TestSlowFunctionsOfAHotKeyFailNoOtherCall(t *testing.T) {
 		takes            time.Duration
 	}{
 		"hung in its turn":         {1, 2, 10 * time.Second},
-		"many hung in their turns": {12, 2, 3 * time.Second},
+		"many hung in their turns": {36, 2, 500 * time.Millisecond},
 		"many slow ones":           {24, 1, 80 * time.Millisecond},
 	} {
 		c := newBatchCluster(t, app.FastCommits())
