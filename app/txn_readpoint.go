@@ -46,7 +46,7 @@ func (s *Snapshot) isRepeatable() bool {
 // hasOwnVersion reports whether a read of the key may return a locked version, or a write of the transaction or of its
 // batch.
 func (t *Txn) hasOwnVersion(key []byte) bool {
-	if run := t.snapshot.run; run != nil {
+	if run := t.snapshot.sharedRun(); run != nil {
 		if _, state := run.earlier.Get(key); state != buffer.Absent {
 			return true
 		}
