@@ -41,7 +41,9 @@ func (m *seekModel) next() string {
 	if m.reverse {
 		slices.Reverse(keys)
 	}
-	at := slices.IndexFunc(keys, func(k string) bool { return m.keyRange.Contains(b(k)) && m.ahead.Contains(b(k)) })
+	at := slices.IndexFunc(keys, func(k string) bool {
+		return m.keyRange.Contains([]byte(k)) && m.ahead.Contains([]byte(k))
+	})
 	rest := key.Intersection(m.keyRange, m.ahead)
 	switch {
 	case m.hasLimit && m.count == m.limit:
@@ -54,9 +56,9 @@ func (m *seekModel) next() string {
 	k := keys[at]
 	m.count++
 	if m.reverse {
-		rest.Start, m.ahead = b(k), KeyRange{End: b(k)}
+		rest.Start, m.ahead = []byte(k), KeyRange{End: []byte(k)}
 	} else {
-		rest.End, m.ahead = b(k+"\x00"), KeyRange{Start: b(k + "\x00")}
+		rest.End, m.ahead = []byte(k+"\x00"), KeyRange{Start: []byte(k + "\x00")}
 	}
 	m.read = append(m.read, rest)
 	if m.keysOnly {
@@ -66,15 +68,15 @@ func (m *seekModel) next() string {
 }
 
 func (m *seekModel) seek(target string) string {
-	m.ahead = KeyRange{Start: b(target)}
+	m.ahead = KeyRange{Start: []byte(target)}
 	if m.reverse && target != "" {
-		m.ahead = KeyRange{End: b(target + "\x00")}
+		m.ahead = KeyRange{End: []byte(target + "\x00")}
 	}
 	return m.next()
 }
 
 func (m *seekModel) hasRead(k string) bool {
-	return slices.ContainsFunc(m.read, func(r KeyRange) bool { return r.Contains(b(k)) })
+	return slices.ContainsFunc(m.read, func(r KeyRange) bool { return r.Contains([]byte(k)) })
 }
 
 // takePair returns the iterator's pair as "key=value", or "" if there is none, and then overwrites it, as a caller may.
@@ -118,7 +120,7 @@ func drawSeekCase(rt *rapid.T) *seekCase {
 		own: rapid.MapOfN(seekKey(), rapid.Bool(), 0, 6).Draw(rt, "own"),
 	}
 	for _, o := range []ScanOption{
-		From(b(seekKey().Draw(rt, "from"))), Before(b(seekKey().Draw(rt, "before"))), KeysOnly(),
+		From([]byte(seekKey().Draw(rt, "from"))), Before([]byte(seekKey().Draw(rt, "before"))), KeysOnly(),
 		Limit(rapid.IntRange(1, 20).Draw(rt, "limit")), PageSize(rapid.IntRange(1, 20).Draw(rt, "page")),
 	} {
 		if rapid.IntRange(0, 3).Draw(rt, "has option") == 3 {
@@ -150,7 +152,7 @@ func (c *seekCase) open(t *testing.T, db *Client) *seekRun {
 	for _, k := range c.stored {
 		r.seen[k] = "stored"
 		if c.kind == "raw" {
-			require.NoError(t, db.Raw().Put(ctx, b(k), b("stored")))
+			require.NoError(t, db.Raw().Put(ctx, []byte(k), b("stored")))
 		} else {
 			put(t, db, k+"=stored")
 		}
@@ -175,10 +177,10 @@ func (r *seekRun) begin(t *testing.T, db *Client) {
 	require.NoError(t, err)
 	for k, isDeleted := range r.own {
 		r.seen[k] = "own"
-		require.NoError(t, r.tx.Put(b(k), b("own")))
+		require.NoError(t, r.tx.Put([]byte(k), b("own")))
 		if isDeleted {
 			delete(r.seen, k)
-			require.NoError(t, r.tx.Delete(b(k)))
+			require.NoError(t, r.tx.Delete([]byte(k)))
 		}
 	}
 	r.newest = maps.Clone(r.seen)
@@ -189,10 +191,10 @@ func (r *seekRun) begin(t *testing.T, db *Client) {
 		require.NoError(t, db.Update(t.Context(), func(_ context.Context, tx *Txn) error {
 			if r.seen[k] != "" {
 				delete(r.newest, k)
-				return tx.Delete(b(k))
+				return tx.Delete([]byte(k))
 			}
 			r.newest[k] = "later"
-			return tx.Put(b(k), b("later"))
+			return tx.Put([]byte(k), b("later"))
 		}))
 	}
 }
@@ -205,7 +207,7 @@ func (r *seekRun) refresh(t *testing.T, step seekStep) {
 		require.NoError(t, err)
 	} else {
 		keys = []string{r.later[int(step.key[0])%len(r.later)]}
-		_, err := r.tx.BatchGetForUpdate(t.Context(), [][]byte{b(keys[0])})
+		_, err := r.tx.BatchGetForUpdate(t.Context(), [][]byte{[]byte(keys[0])})
 		require.NoError(t, err)
 	}
 	for _, k := range keys {
@@ -225,7 +227,7 @@ func (r *seekRun) play(t *testing.T, m *seekModel) (got, want []string) {
 		case "rewind":
 			got, want = append(got, takePair(r.it, r.it.Seek(nil))), append(want, m.seek(""))
 		case "seek":
-			target := b(step.key)
+			target := []byte(step.key)
 			got, want = append(got, takePair(r.it, r.it.Seek(target))), append(want, m.seek(step.key))
 			clear(target)
 		default:
@@ -251,7 +253,7 @@ func TestSeekMatchesModel(t *testing.T) {
 			}
 			cluster.wall.Do(func(w *sim.World) {
 				for _, k := range c.splits {
-					w.Split(db.codecs[kind].RegionKey(nil, b(k)))
+					w.Split(db.codecs[kind].RegionKey(nil, []byte(k)))
 				}
 			})
 			m := newSeekModel(r.seen, c.opts)
@@ -294,7 +296,7 @@ func TestSeekReadsOnlyWhatItsPageLacks(t *testing.T) {
 				{reverse, "d2", "d2=2", 1}, {reverse, "c", "", 0}, {reverse, "", "d9=9", 1},
 			} {
 				sent := c.count(ports.VerbScan) + raw.count(ports.VerbRawScan)
-				require.Equal(t, step.want, takePair(step.it, step.it.Seek(b(step.target))), step.target)
+				require.Equal(t, step.want, takePair(step.it, step.it.Seek([]byte(step.target))), step.target)
 				require.Equal(t, step.requests, c.count(ports.VerbScan)+raw.count(ports.VerbRawScan)-sent, step.target)
 			}
 		}
@@ -351,7 +353,7 @@ func TestSeekFailsAfterCloseOrAnError(t *testing.T) {
 		require.True(t, it.Next())
 		require.NoError(t, tx.Rollback(t.Context()))
 		for _, target := range []string{"d1", "d0"} {
-			require.False(t, it.Seek(b(target)))
+			require.False(t, it.Seek([]byte(target)))
 			require.ErrorIs(t, it.Err(), ErrFinished)
 		}
 

@@ -185,7 +185,7 @@ func TestKeysLastWriterHasTheHighestStartTS(t *testing.T) {
 // Each round serves fewer calls than there are callers, and so passes calls on to the next one.
 func TestKeptContextOfABatchHoldsNoOtherCall(t *testing.T) {
 	t.Parallel()
-	type request struct{ body [1000]byte }
+	type request [1000]byte
 	c := newBatchCluster(t)
 	var kept context.Context
 	var requests []weak.Pointer[request]
