@@ -8,7 +8,7 @@
 //
 // A dump is JSON Lines: a first line with a [Header], one line for each pair in key order, and a last line with the
 // number of pairs and their checksum. The last line is written only if the dump succeeded, and Load rejects a dump
-// without it. docs/formats.md specifies the format.
+// without it. docs/internals/formats.md specifies the format.
 //
 // Memory use depends on the options and on the size of the largest pair, not on the number of pairs.
 //

@@ -215,9 +215,9 @@ func explainBackup(dir string, err error) error {
 // The remedies for a missing or damaged backup.json, and for a copy without notes. A bucket has no backup.json from
 // which to restore that of the folder, but a note has all its members.
 const (
-	identityRemedy = "copy the newest backup-*.json to backup.json, or write it again as the manual's formats.md shows"
-	lastNoteRemedy = "if the job is gone and no other backup-*.json is left, write a backup.json as the manual's " +
-		"formats.md shows"
+	identityRemedy = "copy the newest backup-*.json to backup.json, or write it again as docs/internals/formats.md shows"
+	lastNoteRemedy = "if the job is gone and no other backup-*.json is left, write a backup.json as " +
+		"docs/internals/formats.md shows"
 )
 
 // containsBase reports whether a folder or a copy has a base, so that repairing its metadata is worthwhile.

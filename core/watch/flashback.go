@@ -19,7 +19,7 @@ import (
 // commit_ts before the writes arrive. A scan from such a position omits them.
 //
 // The record is the name of a GC barrier at [ports.MaxTimestamp], which holds nothing back. Unlike a key in etcd, a
-// barrier can be stored in every supported PD. docs/formats.md specifies the name.
+// barrier can be stored in every supported PD. docs/internals/formats.md specifies the name.
 type Flashback struct {
 	// Range is a part of the job, in stored keys. No region that the job has closed spans one of its bounds.
 	Range ports.KeyRange

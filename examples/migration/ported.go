@@ -1,4 +1,4 @@
-// Package migration holds the ported functions of docs/migration.md. Its tests run them on a simulated cluster, and
+// Package migration holds the ported functions of clientgo/README.md. Its tests run them on a simulated cluster, and
 // check the differences from client-go that the page describes.
 package migration
 

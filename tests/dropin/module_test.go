@@ -19,7 +19,7 @@ func TestModuleHasTheNotice(t *testing.T) {
 
 // The manual's replace lines must select the versions that tikvx requires.
 func TestManualPinsOurVersions(t *testing.T) {
-	page, err := os.ReadFile("../../docs/migration.md")
+	page, err := os.ReadFile("../../clientgo/README.md")
 	require.NoError(t, err)
 	goMod, err := os.ReadFile("../../go.mod")
 	require.NoError(t, err)

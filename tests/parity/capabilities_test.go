@@ -7,8 +7,8 @@ package parity
 //	partly    our_test shows the part that works, and the answer says what is missing
 //	answered  tikvx lacks it; the answer says why, or what to use instead
 //
-// The answer is a place in docs/migration.md or docs/client-go-names.md: "#" and the anchor of a heading, or a name
-// in the first cell of a row.
+// The answer is a place in clientgo/README.md or clientgo/client-go-names.md: "#" and the anchor of a heading, or a
+// name in the first cell of a row.
 
 import (
 	"fmt"
@@ -60,9 +60,9 @@ func checkCapability(r row, answers map[string]bool, checkName func(name string)
 }
 
 func TestEachCapabilityWorksOrHasItsAnswer(t *testing.T) {
-	guide, err := os.ReadFile("../../docs/migration.md")
+	guide, err := os.ReadFile("../../clientgo/README.md")
 	require.NoError(t, err)
-	names, err := os.ReadFile("../../docs/client-go-names.md")
+	names, err := os.ReadFile("../../clientgo/client-go-names.md")
 	require.NoError(t, err)
 	answers := answersIn(string(guide) + string(names))
 	seen, counts := map[string]bool{}, map[string]int{}

@@ -1,6 +1,6 @@
 package main
 
-// docs/migration.md links to this file, and examples/migration has the same functions for tikvx.
+// clientgo/README.md links to this file, and examples/migration has the same functions for tikvx.
 
 import (
 	"context"

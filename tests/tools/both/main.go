@@ -1,6 +1,6 @@
 // Command both builds a program that has client-go and tikvx in one module, and runs it on a simulated cluster.
 //
-// It uses the version of client-go that docs/migration.md names, unmodified. Where the module proxy does not have
+// It uses the version of client-go that clientgo/README.md names, unmodified. Where the module proxy does not have
 // that version, -checkout names a checkout of it.
 package main
 

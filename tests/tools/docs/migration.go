@@ -12,8 +12,12 @@ import (
 )
 
 const (
-	// migrationPage is the guide, and namesPage has the tables of client-go's names.
-	migrationPage, namesPage = "docs/migration.md", "docs/client-go-names.md"
+	// comparisonPage compares the two clients.
+	comparisonPage = "docs/migration.md"
+	// migrationPage is the guide to porting.
+	migrationPage = "clientgo/README.md"
+	// namesPage has the tables of client-go's names.
+	namesPage = "clientgo/client-go-names.md"
 	// mappingHeader begins each table whose rows answer for names of client-go.
 	mappingHeader = "| client-go | tikvx |"
 	// maxRowNames and maxCellLength, in characters, keep a table row from becoming a paragraph.
@@ -58,8 +62,8 @@ type migrationCheck struct {
 	problems []error
 }
 
-// checkMigrationPages checks both pages in a source tree against a list in the format of clientgo.txt, and returns a
-// summary.
+// checkMigrationPages checks the three pages in a source tree against a list in the format of clientgo.txt, and
+// returns a summary.
 func checkMigrationPages(files fs.FS, list string) (string, error) {
 	upstream, errList := parseUpstreamAPI(list)
 	own, errOwn := loadOwnAPI(files)
@@ -67,7 +71,7 @@ func checkMigrationPages(files fs.FS, list string) (string, error) {
 		return "", err
 	}
 	c := migrationCheck{upstream: upstream, own: own, verdicts: map[string]verdict{}}
-	for _, page := range []string{migrationPage, namesPage} {
+	for _, page := range []string{comparisonPage, migrationPage, namesPage} {
 		text, err := fs.ReadFile(files, page)
 		if err != nil {
 			return "", err

@@ -25,10 +25,11 @@ rawkv.Client.Sync func public
 	guide, tables, _ := strings.Cut(strings.ReplaceAll(page, "'", "`"), "\n\n")
 	file := func(lines ...string) *fstest.MapFile { return &fstest.MapFile{Data: []byte(strings.Join(lines, "\n"))} }
 	return checkMigrationPages(fstest.MapFS{
-		migrationPage: file(guide),
-		namesPage:     file(tables),
-		"api.go":      file("package tikvx", "type Raw = app.Raw", "const Max = 1", "func After() { var Local int }"),
-		"api_test.go": file("package tikvx", "func Helper() {}"),
+		comparisonPage: file(),
+		migrationPage:  file(guide),
+		namesPage:      file(tables),
+		"api.go":       file("package tikvx", "type Raw = app.Raw", "const Max = 1", "func After() { var Local int }"),
+		"api_test.go":  file("package tikvx", "func Helper() {}"),
 		"app/raw.go": file("package app", "type Raw struct{ Size int }", "func (*Raw) Get() {}", "func (Raw) Put() {}",
 			"func (*Pool[T]) Delete() {}"),
 	}, list)
