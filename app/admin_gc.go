@@ -16,11 +16,14 @@ import (
 // GC runs one round of garbage collection: it lets stores drop the versions that no snapshot younger than keep can see.
 // A cluster without TiDB has no other GC, so its disks would fill up. [Admin.ServeGC] runs rounds continuously.
 //
-// Unless a barrier holds GC back, snapshots older than keep then fail with [ErrTooOld], and older transactions are
-// rolled back. A round takes at least 100 seconds, because clients may cache the previous safe point for 90 seconds,
-// and up to five minutes if keep is less than 200 seconds. Only ctx limits the call's duration. Rounds may run
-// concurrently, and may be cancelled or repeated at any time. A round scans the locks of every region, eight
-// regions at a time unless [Admin.WithParallel] is set.
+// GC keeps every version that a younger snapshot can see. Unless a barrier holds GC back, snapshots older than keep
+// then fail with [ErrTooOld]. GC resolves the locks of older transactions: it rolls back those that have not committed,
+// and changes no transaction's outcome.
+//
+// A round takes at least 100 seconds, because clients may cache the previous safe point for 90 seconds, and up to five
+// minutes if keep is less than 200 seconds. Only ctx limits the call's duration. Rounds may run concurrently, and may
+// be cancelled or repeated at any time. A round scans the locks of every region, eight regions at a time unless
+// [Admin.WithParallel] is set.
 //
 // # PD 8.5
 //
@@ -55,7 +58,8 @@ type GCReport struct {
 
 // ServeGC runs rounds of [Admin.GC] until ctx ends or the client is closed. It returns the context's error, or the
 // reason why it could not start. Later errors are logged, and the round is retried. Any number of processes may run it
-// on one cluster; they stagger their rounds.
+// on one cluster. They stagger their rounds, so that each round normally runs in only one of them. If that process
+// crashes, another takes over.
 func (a *Admin) ServeGC(ctx context.Context, keep time.Duration, opts ...GCOption) error {
 	const op = "serve GC"
 	a.client.noteTimestampUse("Admin.ServeGC")
@@ -156,9 +160,13 @@ func UpTo(safePoint ports.Timestamp) GCOption {
 // drops versions only by the cluster's safe point, so the cluster still needs its own GC to free space, and a keep
 // longer than that of the cluster's GC preserves nothing.
 //
-// The keyspace must have keyspace-level GC (OwnGC in [Keyspace]), or the call fails with [ErrRejected]. It fails with
-// [ErrMisuse] without [WithKeyspace], and with [ErrUnsupported] on PD 8.5. Only next-generation builds of PD create
-// such keyspaces. A classic build creates none and converts none, but serves those that it has inherited.
+// The cluster's GC can remove versions that the keyspace's own safe point or barriers still protect. This client
+// therefore checks reads against both safe points, and sets its barriers in both the keyspace and the cluster.
+//
+// The keyspace must have keyspace-level GC (OwnGC in [Keyspace]; in PD, gc_management_type = "keyspace_level"), or the
+// call fails with [ErrRejected]. It fails with [ErrMisuse] without [WithKeyspace], and with [ErrUnsupported] on PD 8.5.
+// Only next-generation builds of PD create such keyspaces. A classic build creates none and converts none, but serves
+// those that it has inherited.
 func OwnKeyspace() GCOption { return gcOption(func(s *gcSettings) { s.ownKeyspace = true }) }
 
 // Every sets the interval between rounds of [Admin.ServeGC]. The default is the keep duration, but at most ten minutes.
@@ -235,9 +243,10 @@ type Barrier = ports.Barrier
 const Forever = ports.Forever
 
 // SetBarrier creates a GC barrier, or replaces the barrier with the same name. Names are shared by all users of the
-// cluster. Until the barrier expires, GC keeps all versions that snapshots at TS or later can see. The call fails with
-// [ErrTooOld] if GC has already passed TS. If the client's keyspace has keyspace-level GC, the barrier is also set for
-// the keyspace, and only a client of that keyspace can delete it there.
+// cluster. Until the barrier expires or is deleted, GC keeps all versions that snapshots at TS or later can see, even
+// if the client exits. A barrier exactly at a transaction's start timestamp protects its reads, but its commit can
+// fail; see [HoldGC]. The call fails with [ErrTooOld] if GC has already passed TS. If the client's keyspace has
+// keyspace-level GC, the barrier is also set for the keyspace, and only a client of that keyspace can delete it there.
 //
 // If TS is the saved position of a watch, ErrTooOld means that the position has expired. A watch from a newer timestamp
 // would skip changes, so start over from a new snapshot.

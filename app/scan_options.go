@@ -110,7 +110,8 @@ func (keysOnlyOption) applyScan(s *scanSettings) { s.keysOnly = true }
 // first page has 256 pairs, and later pages aim at 1 MiB, judging by the pairs of the page before.
 //
 // TiKV limits a page only in pairs. So the first page can have 256 large values, and a page that follows small values
-// up to 1,024. A page is held in memory, and delays other responses from its store. Set PageSize if that is too much.
+// up to 1,024. With values of 200 kB, that makes 51 MB and 205 MB. A page is held in memory, and delays other responses
+// from its store. Set PageSize if that is too much.
 func PageSize(n int) ScanOption { return pageSizeOption(n) }
 
 type pageSizeOption int

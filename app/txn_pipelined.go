@@ -13,9 +13,14 @@ import (
 
 // Pipelined makes a transaction flush its writes to the stores in the background while it is still running. It is for
 // bulk writes of any size: at most [BufferSize] bytes are in memory, and [Limits].Txn does not apply. As in any
-// transaction, the writes take effect atomically at the commit, and the transaction reads its own writes. A transaction
-// that fits into the buffer commits like an ordinary transaction. [Txn.Len] and [Txn.Size] count only the writes in
-// memory.
+// transaction, the writes take effect atomically at the commit, even if the program crashes. The transaction reads its
+// own writes, and no other transaction sees them before the commit. A transaction that fits into the buffer commits
+// like an ordinary transaction. [Txn.Len] and [Txn.Size] count only the writes in memory.
+//
+// Flushed keys stay locked until the transaction finishes. Other transactions that write them wait or fail; reads wait
+// only briefly. A pipelined transaction should therefore write keys that others do not write concurrently.
+//
+// # Flushes
 //
 // Put, Insert and Delete block when the stores are slower than the application. They wait under the context of
 // [Client.Begin] or [Client.Update]; when that context is done, the transaction is rolled back. A write conflict is
@@ -26,9 +31,10 @@ import (
 // no deadline, the default timeout counts from the last write that a store has accepted, and excludes time spent
 // waiting for request units.
 //
-// Flushed keys stay locked until the transaction finishes. Other transactions that write them wait or fail; reads wait
-// only briefly. A pipelined transaction should therefore write keys that others do not write concurrently. It can run
-// for 24 hours. The client protects it with a GC barrier meanwhile; see [Snapshot.Hold] for the requirements on PD.
+// # Limits
+//
+// A pipelined transaction can run for 24 hours. The client protects it with a GC barrier meanwhile; see [Snapshot.Hold]
+// for the requirements on PD.
 //
 // Scans, iterators, savepoints, statements, locks and the option [Pessimistic] cause [ErrMisuse], and so do assertions
 // without the option [Assertions].
@@ -37,9 +43,10 @@ import (
 //
 // # Competing transactions
 //
-// If a pipelined transaction fails on another transaction's lock, Update gives the lock's owner time to finish. From
-// the second retry on, Update waits one to four times as long as the failed attempt took, or less if the deadline is
-// near.
+// A flush waits at most 5 s for a pessimistic transaction's lock, because the stores could not detect a deadlock
+// between the two. If a pipelined transaction fails on another transaction's lock, Update gives the lock's owner time
+// to finish. From the second retry on, Update waits one to four times as long as the failed attempt took, or less if
+// the deadline is near.
 //
 // After the commit, the client resolves the transaction's locks in the background, which can take minutes for millions
 // of keys. Another transaction waits only for the keys that it writes.

@@ -15,7 +15,7 @@ import (
 
 // SortOnDisk lets a watch sort a large backlog in a temporary file, so that it reads any backlog with a few scans of
 // each region. dir is the file's directory, or "" for [os.TempDir]. The watch yields the same changes in the same
-// order.
+// order. Without the option, the stores send a backlog of 100 buffers about 50 times, and with it about twice.
 //
 // A watch sorts only if it has yielded a full [WatchBuffer], and is still 30 seconds behind. It then writes all changes
 // up to the present to the file, which is encrypted. Meanwhile it yields nothing, and reports a stall if that takes

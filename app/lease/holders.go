@@ -33,6 +33,9 @@ func Get(ctx context.Context, s *app.Snapshot, key []byte) (Holder, error) {
 // List returns the holders of the keys with a prefix that are live at the snapshot's timestamp, in key order. A key
 // whose value is not a lease record yields [ErrFormat] and a Holder with only that key, and the loop may continue. Any
 // other error is the last item, at which the loop must stop; see [app.Snapshot.Scan].
+//
+// The key of an expired lease stays stored until a new holder overwrites it or [Prune] deletes it. Ordinary reads still
+// see that key, and a watch reports nothing when a lease expires.
 func List(ctx context.Context, s *app.Snapshot, prefix []byte) iter.Seq2[Holder, error] {
 	return ListRange(ctx, s, app.PrefixRange(prefix))
 }

@@ -14,7 +14,7 @@ import (
 //
 // If the lease was lost before fn returned, and ctx is not done, Lead discards fn's result and acquires the lease
 // again. fn may therefore run several times, but never concurrently. Otherwise Lead returns fn's result, or the error
-// of Acquire. So fn should handle passing failures itself, and return only an error that is to end the campaign. If fn
+// of Acquire. So fn should retry transient errors itself, and return only an error that is to end the campaign. If fn
 // closes the client, Lead returns [app.ErrClosed]. Losses and failed attempts are reported to the client's logger.
 //
 // Lead also releases the lease if fn panics or ctx ends. The release takes at most a third of the TTL, and at most

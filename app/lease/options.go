@@ -23,7 +23,7 @@ type settings struct {
 }
 
 // TTL sets how long a lease stays live after its last renewal, and so how long a successor waits for a holder that has
-// crashed. The default is 45 s, and the minimum is 6 s. The holder renews the lease six times per TTL.
+// crashed. The default is 45 s, and the minimum is 6 s. The holder renews the lease six or seven times per TTL.
 //
 // A holder keeps its lease if each renewal takes less than a quarter of the TTL. An outage of more than two fifths of
 // the TTL can end a lease, and the election after a store's failure takes 10 to 20 s. When PD's leader changes, PD's

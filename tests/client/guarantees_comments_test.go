@@ -21,9 +21,9 @@ type quotedGuarantee struct {
 	tests []string
 }
 
-// guaranteeComments lists the guarantees that the comments of exported names state, and the manual does not.
+// guaranteeComments lists the guarantees that the comments of exported names state in their prose.
 var guaranteeComments = []struct {
-	// dir is the package's directory. name is a function, a method such as "Txn.Lock", or "package".
+	// dir is the package's directory. name is a type, a function, a method such as "Txn.Lock", or "package".
 	dir, name  string
 	guarantees []quotedGuarantee
 }{
@@ -44,6 +44,13 @@ var guaranteeComments = []struct {
 		{"Early locks are optional", "releases them and calls fn without them", []string{
 			"TestRetryDoesNotWaitForAKeyThatItNoLongerNeeds", "TestRetryReleasesItsEarlyLocksIfOneFails",
 			"TestRetryKeepsWaitingForAKeyThatChangesHands",
+		}},
+		{"Automatic retries", "After a conflict it runs fn again", []string{
+			"TestNoLostUpdates", "TestUpdateRunsAgainAfterAReadThatIsTooOld",
+		}},
+		{"Errors abort", "returns the error unchanged", []string{"TestUpdateAbortsOnTheFunctionsError"}},
+		{"No retry after an unknown outcome", "never retries after an [Unknown] outcome", []string{
+			"TestUpdateDoesNotRetryAnUnknownOutcome",
 		}},
 	}},
 	{"app", "BlockReaders", []quotedGuarantee{
@@ -76,6 +83,21 @@ var guaranteeComments = []struct {
 			"TestSerializableCoversOrRejectsEachMethod", "TestSerializableCoversOrRejectsEachOption",
 			"TestSerializableLimitsTheReadsOfAWriter",
 		}},
+		{"Serializable", "is still true at its commit timestamp", []string{
+			"TestSerializablePreventsWriteSkew", "TestAnomaliesOfEachIsolationLevel",
+			"TestFailedValidationNamesTheRead",
+		}},
+		{"Every result counts", "A read counts even after a rollback to a savepoint", []string{
+			"TestSerializableValidatesWhatTheApplicationHasSeen",
+		}},
+		{"Validations make progress", "so that the oldest can commit", []string{
+			"TestReadersDoNotStarveAValidation", "TestOldestOfConflictingValidationsCommits",
+			"TestFiftyThatCountAndInsertAllFinish", "TestValidationEndsADeadlockWithAPrewrite",
+			"TestWritersOfACommonKeyAllFinish", "TestWritersThatReadAndThenLockAllFinish",
+		}},
+		{"Writers can starve a slow reader", "quick writers can starve a slow transaction", []string{
+			"TestSlowReaderCommitsIfItLocksTheKeysThatChange",
+		}},
 	}},
 	{"app", "Pessimistic", []quotedGuarantee{
 		{"Maximum lock time", "keeps its locks for an hour", []string{"TestExpiredLocksAreReported"}},
@@ -101,6 +123,10 @@ var guaranteeComments = []struct {
 		}},
 		{"Lost primary lock", "locks the primary key again within seconds", []string{"TestLostPrimaryIsLockedAgain"}},
 		{"Lost secondary lock", "the loss of a secondary key's lock", []string{"TestLostSecondaryIsReported"}},
+		{"No unseen overwrites", "overwrites only the value that it last saw", []string{
+			"TestOnlyKnownValuesAreOverwritten", "TestEachMethodThatReadsIsRecorded",
+			"TestOpenScanFollowsALatePessimistic", "TestMarkBeforeALatePessimisticIsProtected",
+		}},
 	}},
 	{"app", "WaitUpTo", []quotedGuarantee{
 		{"Lock wait timeouts", "fails with [ErrLockTimeout]", []string{"TestLocksExcludeOthers"}},
@@ -112,6 +138,10 @@ var guaranteeComments = []struct {
 	}},
 	{"app", "Txn.Lock", []quotedGuarantee{
 		{"Optimistic locks", "Lock sends no lock request", []string{"TestOptimisticLockConflictsWithWrites"}},
+		{"Mutual exclusion", "No other transaction can modify the keys meanwhile", []string{"TestLocksExcludeOthers"}},
+		{"Deadlock detection", "One transaction in a deadlock fails with [ErrDeadlock]", []string{
+			"TestDeadlockIsReportedAndRetried",
+		}},
 	}},
 	{"app", "Shared", []quotedGuarantee{
 		{"Shared locks return the same versions", "the same results with and without Shared", []string{
@@ -127,9 +157,18 @@ var guaranteeComments = []struct {
 			"TestSharedLockIsThePrimary", "TestTiKV85GetsNoSharedPrimaryAndNoUpgrade",
 		}},
 		{"Lost shared lock", "has lost a shared lock does not commit", []string{"TestLostSharedLockAbortsTheCommit"}},
+		{"Shared locks block writers", "cannot change until its last holder has ended", []string{
+			"TestExclusiveLockWaitsForAllSharedLocks", "TestWriterDoesNotStarveBehindSharedLocks",
+		}},
+		{"Deadlocks on TiKV 8.5", "even if there is no deadlock", []string{
+			"TestDeadlockThroughSharedLockEnds", "TestLongWaitForSharedLockIsNoDeadlockWithoutLocks",
+		}},
 	}},
 	{"app", "ReplicaRead", []quotedGuarantee{
 		{"Replica failover", "the read does not fail", []string{"TestReplicaReadFailsOverAfterASnapshotTimeout"}},
+		{"Replica reads", "The results are the same as the leader's", []string{
+			"TestEachReplicaPolicyReadsFromItsReplicas", "tests/simrun/run/TestSeedsOfReplicas",
+		}},
 	}},
 	{"app", "AttemptTimeout", []quotedGuarantee{
 		{"Attempt timeouts", "slows reads down but does not fail them", []string{
@@ -150,6 +189,10 @@ var guaranteeComments = []struct {
 		{"Writers do not wait for the whole cleanup", "waits only for the keys that it writes", []string{
 			"TestWriterWaitsOnlyForItsOwnKeysOfALargeTransaction", "TestPipelinedWritesResolveLocksOfACommittedOne",
 		}},
+		{"Pipelined atomicity", "the writes take effect atomically at the commit", []string{
+			"TestPipelinedReadsItsWritesAndCommitsAtomically", "TestAbandonedPipelinedTransactionLeavesNothing",
+		}},
+		{"Bounded memory", "at most [BufferSize] bytes are in memory", []string{"TestPipelinedBufferIsBounded"}},
 	}},
 	{"app", "Txn.DeleteRange", []quotedGuarantee{
 		{"Pipelined range deletes", "also deletes the keys that it has flushed", []string{
@@ -188,10 +231,21 @@ var guaranteeComments = []struct {
 	{"app", "WithKeyspace", []quotedGuarantee{
 		{"Missing keyspaces", "if it does not exist or is not enabled", []string{"TestOpenRejectsUnusableKeyspaces"}},
 		{"Disabled keyspaces", "While the keyspace is not enabled", []string{"TestKeyspaceThatIsNotEnabledIsNotUsed"}},
+		{"Keyspace isolation", "clients of other keyspaces cannot see them", []string{"TestKeyspacesAreIsolated"}},
+		{"Both kinds of keys", "one client serves both transactional and raw keys", []string{
+			"TestKeyspacesAreIsolated",
+		}},
 	}},
 	{"app", "Admin.Flashback", []quotedGuarantee{
 		{"No flashback past GC", "and changes nothing, if GC has passed", []string{
 			"TestFlashbackBelowTheSafePointChangesNothing",
+		}},
+		{"Flashback restores the range", "it gets its old values back", []string{
+			"TestFlashbackRestoresOnlyItsRange", "TestFlashbackRestoresItsRangeUnderFaults",
+			"TestFlashbackKeepsEarlierCommitsAtomic",
+		}},
+		{"No false success", "never reports success without having restored", []string{
+			"TestFlashbackVerifiesOpenRegions",
 		}},
 	}},
 	{"app", "Admin.ResumeFlashback", []quotedGuarantee{
@@ -204,11 +258,115 @@ var guaranteeComments = []struct {
 			"TestCancelFlashbackReopensTheRangeInAnyPhase", "TestFlashbackIsUnaffectedByCallsWithWrongJobOrRange",
 		}},
 	}},
+	{"app", "Client.Get", []quotedGuarantee{
+		{"Latest value", "It sees every commit that was acknowledged", []string{
+			"TestAcknowledgedCommitsAreVisibleToAllClients", "TestGetRequestsNoTimestamp",
+			"TestGetSeesAnAsyncCommitThatHasLeftOnlyLocks", "TestGetCanSeeTheReadOnlyAnomalyAndViewCannot",
+		}},
+	}},
+	{"app", "ReadCommitted", []quotedGuarantee{
+		{"Read committed", "never wait for a transaction", []string{"TestReadCommittedIgnoresLocksUnlessChecked"}},
+	}},
+	{"app", "Client.Follow", []quotedGuarantee{
+		{"A current copy", "the copy equals a scan at Through", []string{
+			"TestFollowSurvivesGCAndOutagesDuringItsSnapshot", "TestFollowBacksOffIfEachCommitIsTooLarge",
+		}},
+	}},
+	{"app", "Raw", []quotedGuarantee{
+		{"Linearizable keys", "Reads and writes of one key are linearizable", []string{"TestAtomicSwapsLoseNoUpdate"}},
+		{"No write is sent twice", "is never sent again", []string{
+			"TestRawWriteThatMayArriveLateIsNotSentAgain", "TestRawPutWithLostReplyDoesNotUndoADelete",
+		}},
+		{"Unknown writes can arrive late", "undo the same caller's next write", []string{
+			"TestUnknownRawWriteUndoesTheNextUnlessBothAreSwaps",
+		}},
+	}},
+	{"app", "TTL", []quotedGuarantee{
+		{"No early expiry", "A pair lives at least that long", []string{"TestRawKeyLivesForItsTTL"}},
+	}},
+	{"app", "Raw.BatchPut", []quotedGuarantee{
+		{"Batches are not atomic", "The call is not atomic", []string{"TestRawBatchIsNotAtomic"}},
+	}},
+	{"app", "Client", []quotedGuarantee{
+		{"One kind of keys", "serves only the kind that it is first used for", []string{
+			"app/TestFirstUseFixesKeyKind",
+		}},
+	}},
+	{"app", "Admin.GC", []quotedGuarantee{
+		{"GC keeps live data", "keeps every version that a younger snapshot can see", []string{
+			"TestGCDropsOnlyVersionsBelowTheSafePoint", "TestGCResolvesLocks", "TestGCRollsBackOldTransactions",
+		}},
+	}},
+	{"app", "Admin.ServeGC", []quotedGuarantee{
+		{"One collector at a time", "each round normally runs in only one of them", []string{
+			"TestServeGCRunsEachRoundInOneProcess",
+		}},
+	}},
+	{"app", "Snapshot.Hold", []quotedGuarantee{
+		{"Holds", "the snapshot stays readable until [Hold.Release]", []string{
+			"TestHoldKeepsASnapshotReadableUntilReleased", "TestTransactionWithHoldOutlivesGC",
+			"TestHeldSnapshotsStayReadableDuringGC", "TestExpiredBarriersDoNotBlockGC",
+		}},
+	}},
+	{"app", "Admin.SetBarrier", []quotedGuarantee{
+		{"GC barriers", "Until the barrier expires or is deleted", []string{"TestBarrierBlocksGC"}},
+	}},
+	{"app", "Admin.DeleteRange", []quotedGuarantee{
+		{"Deleting all versions", "no snapshot sees any key of the range", []string{
+			"TestAdminDeleteRangeRemovesAllVersions", "TestRemovingARangeKeepsCommittedWritesOutsideIt",
+		}},
+		{"Backups and feeds", "Backups and feeds cannot see the call", []string{
+			"app/backup/TestExportsHaveNoRemovedKeys", "app/backup/TestDestroyRangeIsBlockedByABackup",
+			"app/feed/TestVersionsStayUntilTheFeedHasAppliedTheirDeletion",
+			"app/dump/TestRunningDumpBlocksTheRemovalOfItsKeys",
+		}},
+	}},
+	{"app", "Admin.DestroyRange", []quotedGuarantee{
+		{"Destroying a range", "destroys nothing that a snapshot can still read", []string{
+			"TestDestroyRangeIsBlockedUntilGCHasPassed", "TestRemovingARangeKeepsCommittedWritesOutsideIt",
+		}},
+	}},
+	{"app", "WithResourceGroup", []quotedGuarantee{
+		{"Shared quota", "a group's clients get its quota", []string{
+			"TestClientsShareAQuota", "TestBurstsStayWithinTheQuota",
+		}},
+		{"Fair shares", "each gets within 25 % of quota/N", []string{
+			"TestEqualClientsGetEqualShares", "TestClosedClientsGiveTheirSharesBack",
+		}},
+	}},
+	{"app/dump", "Write", []quotedGuarantee{
+		{"A dump is a snapshot", "the dump is a snapshot however long it takes", []string{
+			"app/dump/TestDumpIsSnapshotAndOutlastsGC", "app/dump/TestDumpFailsIfACollectorIgnoresItsBarrier",
+		}},
+		{"Exact round trip", "restores every pair that Write writes, byte for byte", []string{
+			"app/dump/TestRoundTripKeepsEveryByte",
+		}},
+	}},
+	{"app/dump", "Load", []quotedGuarantee{
+		{"Damaged dumps are rejected", "reads the whole input before the first write", []string{
+			"app/dump/TestDefectWritesNothingUnlessDumpComesFromPipe", "app/dump/TestFailedDumpHasNoLastLine",
+		}},
+		{"No accidental overwrites", "fails with a [*NotEmptyError] before the first write", []string{
+			"app/dump/TestOtherDataInRangeNeedsOverwrite",
+		}},
+		{"Interrupted loads can be repeated", "repeating the call finishes the load", []string{
+			"app/dump/TestKilledLoadIsFinishedByRepeatingIt",
+		}},
+		{"A restore never leaves less", "has its old value or the input's", []string{
+			"app/dump/TestReplaceNeverLeavesLess",
+		}},
+		{"An import is right, or says so", "a malformed or ambiguous line", []string{
+			"app/dump/TestTablesLoadExactlyOrSaySo",
+		}},
+	}},
 	{"app/audit", "package", []quotedGuarantee{
 		{"Gaps are not anomalies", "reports no anomaly just because", []string{
 			"app/audit/TestGapLeavesReadsUndecided", "app/audit/TestForeignKeysAreSkipped",
 		}},
 		{"No result from damaged records", "which is then not OK", []string{"app/audit/TestDamagedLineIsNeverOK"}},
+		{"Anomalies are reported", "for violations of snapshot isolation", []string{
+			"app/audit/TestAnomaliesAreClassified", "TestAuditNoticesKeyThatScanMisses",
+		}},
 	}},
 }
 
@@ -228,8 +386,8 @@ func TestGuaranteesOfTheTableAreInTheComments(t *testing.T) {
 	}
 }
 
-// readDocComments returns the comments of the package in a directory of the repository, and of its functions and
-// methods, by the names that guaranteeComments uses.
+// readDocComments returns the comments of the package in a directory of the repository, and of its types,
+// functions and methods, by the names that guaranteeComments uses.
 func readDocComments(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	paths, err := filepath.Glob(filepath.Join("../..", dir, "*.go"))
@@ -243,8 +401,13 @@ func readDocComments(t *testing.T, dir string) map[string]string {
 		require.NoError(t, err)
 		comments["package"] += file.Doc.Text()
 		for _, decl := range file.Decls {
-			if f, ok := decl.(*ast.FuncDecl); ok {
-				comments[receiverPrefix(f)+f.Name.Name] += f.Doc.Text()
+			switch d := decl.(type) {
+			case *ast.FuncDecl:
+				comments[receiverPrefix(d)+d.Name.Name] += d.Doc.Text()
+			case *ast.GenDecl:
+				if d.Tok == token.TYPE {
+					comments[d.Specs[0].(*ast.TypeSpec).Name.Name] += d.Doc.Text()
+				}
 			}
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// guarantee links a list item of the manual to its tests.
+// guarantee links a list item of the manual, or of a comment, to its tests.
 type guarantee struct {
 	// name is the bold text with which the item begins, without its period.
 	name string
@@ -18,7 +18,7 @@ type guarantee struct {
 	tests []string
 }
 
-// guaranteeSection is a part of the manual whose list items are guarantees.
+// guaranteeSection is a part of the manual, or of a comment, whose list items are guarantees.
 type guaranteeSection struct {
 	page, heading string
 	// guarantees are in the order of the page.
@@ -27,6 +27,12 @@ type guaranteeSection struct {
 
 var guaranteeSections = []guaranteeSection{
 	{"guarantees.md", "# Guarantees", guarantees},
+	{"../app/txn_batch.go", "# Guarantees", batchGuarantees},
+	{"../app/watch.go", "# Guarantees", watchGuarantees},
+	{"../app/feed/doc.go", "# Guarantees", feedGuarantees},
+	{"../app/table/doc.go", "# Guarantees", tableGuarantees},
+	{"../app/lease/doc.go", "# Guarantees", leaseGuarantees},
+	{"../app/backup/doc.go", "# Guarantees", backupGuarantees},
 	{"../app/query/doc.go", "# Guarantees for engines", engineGuarantees},
 	{"transactions.md", "### Cheaper recipes", recipes},
 }
@@ -36,25 +42,14 @@ var guarantees = []guarantee{
 	{"Consistent snapshots", []string{"TestSnapshotReadsAreConsistent"}},
 	{"Fresh reads", []string{"TestAcknowledgedCommitsAreVisibleToAllClients"}},
 	{"Read your writes", []string{"app/TestTxnReadsItsOwnWrites"}},
-	{"Latest value", []string{
-		"TestAcknowledgedCommitsAreVisibleToAllClients",
-		"TestGetRequestsNoTimestamp",
-		"TestGetSeesAnAsyncCommitThatHasLeftOnlyLocks",
-		"TestGetCanSeeTheReadOnlyAnomalyAndViewCannot",
-	}},
 	{"Old snapshots", []string{
 		"TestOldSnapshotsFail", "TestSafePointCheckDetectsGCImmediately", "TestSnapshotAfterAMachinesSleep",
 		"TestOldSnapshotFailsRightAfterARoundWithoutNotice",
 	}},
-	{"Read committed", []string{"TestReadCommittedIgnoresLocksUnlessChecked"}},
-	{"Replica reads", []string{"TestEachReplicaPolicyReadsFromItsReplicas", "tests/simrun/run/TestSeedsOfReplicas"}},
 	{"Atomicity", []string{"TestSnapshotReadsAreConsistent"}},
 	{"No lost updates", []string{"TestNoLostUpdates"}},
 	{"Unique inserts", []string{"TestInsertIsUnique"}},
 	{"Reads do not conflict", []string{"TestWriteSkewIsPossible"}},
-	{"Automatic retries", []string{"TestNoLostUpdates", "TestUpdateRunsAgainAfterAReadThatIsTooOld"}},
-	{"Errors abort", []string{"TestUpdateAbortsOnTheFunctionsError"}},
-	{"No retry after an unknown outcome", []string{"TestUpdateDoesNotRetryAnUnknownOutcome"}},
 	{"Cancellation", []string{"app/TestCancelledPrewriteIsAborted", "app/TestCancelledCommitIsUnknown"}},
 	{"No quorum", []string{"TestWriteAtALeaderWithoutQuorumIsUnavailable"}},
 	{"A commit checks its own outcome", []string{"TestCommitQueriesItsOutcomeAfterAnAmbiguousReply"}},
@@ -65,6 +60,10 @@ var guarantees = []guarantee{
 		"TestCommitModeDependsOnSizeAndOptions",
 		"TestPessimisticTransactionsUseFastCommits",
 	}},
+}
+
+// batchGuarantees lists the guarantees in the comment of Client.Batch.
+var batchGuarantees = []guarantee{
 	{"Each call is isolated", []string{
 		"core/batch/TestEveryOrderOfTwoCalls", "core/batch/TestEveryOrderOfThreeCalls",
 		"tests/simrun/run/TestBatchesShareCommitsUnderFaults", "TestBatchValidatesTheReadsOfACallThatFollowsAnother",
@@ -81,41 +80,14 @@ var guarantees = []guarantee{
 		"TestBatchTroubleFailsNoOtherCall", "TestBatchServesOtherCallsBesideAStreamOfBlockedOnes",
 	}},
 	{"Calls share an outcome", []string{"TestBatchCallsShareAnUnknownOutcome", "TestBatchCallsKeepTheirOwnDeadlines"}},
-	{"Serializable", []string{
-		"TestSerializablePreventsWriteSkew", "TestAnomaliesOfEachIsolationLevel", "TestFailedValidationNamesTheRead",
-	}},
-	{"Every result counts", []string{"TestSerializableValidatesWhatTheApplicationHasSeen"}},
-	{"Validations make progress", []string{
-		"TestReadersDoNotStarveAValidation", "TestOldestOfConflictingValidationsCommits",
-		"TestFiftyThatCountAndInsertAllFinish", "TestValidationEndsADeadlockWithAPrewrite",
-		"TestWritersOfACommonKeyAllFinish", "TestWritersThatReadAndThenLockAllFinish",
-	}},
-	{"Writers can starve a slow reader", []string{"TestSlowReaderCommitsIfItLocksTheKeysThatChange"}},
-	{"Mutual exclusion", []string{"TestLocksExcludeOthers"}},
-	{"No unseen overwrites", []string{
-		"TestOnlyKnownValuesAreOverwritten", "TestEachMethodThatReadsIsRecorded", "TestOpenScanFollowsALatePessimistic",
-		"TestMarkBeforeALatePessimisticIsProtected",
-	}},
-	{"Deadlock detection", []string{"TestDeadlockIsReportedAndRetried"}},
-	{"Shared locks block writers", []string{
-		"TestExclusiveLockWaitsForAllSharedLocks", "TestWriterDoesNotStarveBehindSharedLocks",
-	}},
-	{"Deadlocks on TiKV 8.5", []string{
-		"TestDeadlockThroughSharedLockEnds", "TestLongWaitForSharedLockIsNoDeadlockWithoutLocks",
-	}},
-	{"Pipelined atomicity", []string{
-		"TestPipelinedReadsItsWritesAndCommitsAtomically",
-		"TestAbandonedPipelinedTransactionLeavesNothing",
-	}},
-	{"Bounded memory", []string{"TestPipelinedBufferIsBounded"}},
+}
+
+// watchGuarantees lists the guarantees in the comment of Client.Watch.
+var watchGuarantees = []guarantee{
 	{"Each change once", []string{"TestWatchYieldsEachChangeOnceInCommitOrder", "TestWatchSurvivesChangesOfTheCluster"}},
 	{"Resuming", []string{
 		"TestWatchResumesInAnotherClient", "TestWatchBelowTheSafePointIsTooOld",
 		"TestFollowThatResumesAcrossAFlashbackStartsOver",
-	}},
-	{"A current copy", []string{
-		"TestFollowSurvivesGCAndOutagesDuringItsSnapshot",
-		"TestFollowBacksOffIfEachCommitIsTooLarge",
 	}},
 	{"Locks delay a watch", []string{"TestWatchResolvesTheLocksOfADeadClient", "TestWatchWaitsForALongTransaction"}},
 	{"A watch moves", []string{
@@ -127,6 +99,10 @@ var guarantees = []guarantee{
 		"TestCommitThatExceedsTheWatchBufferIsTooLarge",
 		"core/watch/TestBacklogCostsAboutOneScanForEachBuffer",
 	}},
+}
+
+// feedGuarantees lists the guarantees in the comment of package feed.
+var feedGuarantees = []guarantee{
 	{"Each change is applied once", []string{
 		"app/feed/TestEachChangeOnceDespiteKillsRivalsAndGC", "app/feed/TestSearchOfTwoRivalsAndAKill",
 	}},
@@ -143,9 +119,14 @@ var guarantees = []guarantee{
 	{"Foreign positions are rejected", []string{
 		"app/feed/TestRestoredPositionIsRefused", "app/feed/TestOtherDataIsLeftAlone",
 	}},
+	{"Unseen removals are rejected", []string{"app/feed/TestVersionsStayUntilTheFeedHasAppliedTheirDeletion"}},
 	{"Position and effects stay together", []string{
 		"app/feed/TestRestoreIsRefusedOrRight", "app/feed/TestEffectsDoNotReachANewClusterAlone",
 	}},
+}
+
+// tableGuarantees lists the guarantees in the comment of package table.
+var tableGuarantees = []guarantee{
 	{"Indexes are exact", []string{
 		"app/table/TestCallsAgainstMap", "app/table/TestCallsDuringBuild", "app/table/TestDeploymentUnderFaults",
 		"app/table/TestSearchOldWriter", "app/table/TestLatePrewrite",
@@ -176,6 +157,10 @@ var guarantees = []guarantee{
 		"app/table/TestExpiryModel", "app/table/TestExpiredRecordsAreAbsentWithoutASweep",
 		"app/table/TestSearchRenewal",
 	}},
+}
+
+// leaseGuarantees lists the guarantees in the comment of package lease.
+var leaseGuarantees = []guarantee{
 	{"Fenced writes", []string{
 		"app/lease/TestFenceStopsAHolderThatHasNotNoticedItsSuccessor", "app/lease/TestFenceStopsALateOnePhaseCommit",
 		"app/lease/TestEveryKindOfTransactionIsFenced", "app/lease/TestFencedTransactionSendsTheRequestsOfAPlainOne",
@@ -194,42 +179,10 @@ var guarantees = []guarantee{
 	{"Elections end", []string{
 		"app/lease/TestSlowCandidateDoesNotBlockTheElection", "app/lease/TestEachOfManyCandidatesLeadsOnce",
 	}},
-	{"Linearizable keys", []string{"TestAtomicSwapsLoseNoUpdate"}},
-	{"No write is sent twice", []string{
-		"TestRawWriteThatMayArriveLateIsNotSentAgain", "TestRawPutWithLostReplyDoesNotUndoADelete",
-	}},
-	{"Unknown writes can arrive late", []string{"TestUnknownRawWriteUndoesTheNextUnlessBothAreSwaps"}},
-	{"No early expiry", []string{"TestRawKeyLivesForItsTTL"}},
-	{"Batches are not atomic", []string{"TestRawBatchIsNotAtomic"}},
-	{"One kind of keys", []string{"app/TestFirstUseFixesKeyKind"}},
-	{"Keyspace isolation", []string{"TestKeyspacesAreIsolated"}},
-	{"Both kinds of keys", []string{"TestKeyspacesAreIsolated"}},
-	{"GC keeps live data", []string{
-		"TestGCDropsOnlyVersionsBelowTheSafePoint",
-		"TestGCResolvesLocks",
-		"TestGCRollsBackOldTransactions",
-	}},
-	{"One collector at a time", []string{"TestServeGCRunsEachRoundInOneProcess"}},
-	{"Holds", []string{
-		"TestHoldKeepsASnapshotReadableUntilReleased",
-		"TestTransactionWithHoldOutlivesGC",
-		"TestHeldSnapshotsStayReadableDuringGC",
-		"TestExpiredBarriersDoNotBlockGC",
-	}},
-	{"GC barriers", []string{"TestBarrierBlocksGC"}},
-	{"A dump is a snapshot", []string{
-		"app/dump/TestDumpIsSnapshotAndOutlastsGC",
-		"app/dump/TestDumpFailsIfACollectorIgnoresItsBarrier",
-	}},
-	{"Exact round trip", []string{"app/dump/TestRoundTripKeepsEveryByte"}},
-	{"Damaged dumps are rejected", []string{
-		"app/dump/TestDefectWritesNothingUnlessDumpComesFromPipe",
-		"app/dump/TestFailedDumpHasNoLastLine",
-	}},
-	{"No accidental overwrites", []string{"app/dump/TestOtherDataInRangeNeedsOverwrite"}},
-	{"Interrupted loads can be repeated", []string{"app/dump/TestKilledLoadIsFinishedByRepeatingIt"}},
-	{"A restore never leaves less", []string{"app/dump/TestReplaceNeverLeavesLess"}},
-	{"An import is right, or says so", []string{"app/dump/TestTablesLoadExactlyOrSaySo"}},
+}
+
+// backupGuarantees lists the guarantees in the comment of package backup.
+var backupGuarantees = []guarantee{
 	{"An export is exact, or fails", []string{
 		"app/backup/TestExportsEqualSnapshotsUnderFaults", "app/backup/TestDamageNeverGivesAWrongExport",
 	}},
@@ -240,26 +193,6 @@ var guarantees = []guarantee{
 	}},
 	{"Retention keeps recent moments", []string{
 		"app/backup/TestRetentionKeepsEveryMomentSinceTheHorizon", "app/backup/TestOneClockDeletesNothing"}},
-	{"Deleting all versions", []string{
-		"TestAdminDeleteRangeRemovesAllVersions", "TestRemovingARangeKeepsCommittedWritesOutsideIt",
-	}},
-	{"Destroying a range", []string{
-		"TestDestroyRangeIsBlockedUntilGCHasPassed", "TestRemovingARangeKeepsCommittedWritesOutsideIt",
-	}},
-	{"Backups and feeds", []string{
-		"app/backup/TestExportsHaveNoRemovedKeys", "app/backup/TestDestroyRangeIsBlockedByABackup",
-		"app/feed/TestVersionsStayUntilTheFeedHasAppliedTheirDeletion",
-		"app/dump/TestRunningDumpBlocksTheRemovalOfItsKeys",
-	}},
-	{"Flashback restores the range", []string{
-		"TestFlashbackRestoresOnlyItsRange",
-		"TestFlashbackRestoresItsRangeUnderFaults",
-		"TestFlashbackKeepsEarlierCommitsAtomic",
-	}},
-	{"No false success", []string{"TestFlashbackVerifiesOpenRegions"}},
-	{"Shared quota", []string{"TestClientsShareAQuota", "TestBurstsStayWithinTheQuota"}},
-	{"Fair shares", []string{"TestEqualClientsGetEqualShares", "TestClosedClientsGiveTheirSharesBack"}},
-	{"Anomalies are reported", []string{"app/audit/TestAnomaliesAreClassified", "TestAuditNoticesKeyThatScanMisses"}},
 }
 
 // engineGuarantees lists the guarantees that only SQL engines meet.
@@ -321,14 +254,15 @@ func TestGuaranteesOfThePageAreInTheTable(t *testing.T) {
 	}
 }
 
-// text returns the section up to the next heading of the same or a higher level.
+// text returns the section up to the next heading of the same or a higher level, or to the end of its comment.
 func (s guaranteeSection) text(t *testing.T) string {
 	t.Helper()
 	page, err := os.ReadFile("../../docs/" + s.page)
 	require.NoError(t, err)
 	if strings.HasSuffix(s.page, ".go") {
-		// A comment has no bold text, so the name of a guarantee is the first sentence of its item.
+		page = regexp.MustCompile(`(?m)^[^/\n].*`).ReplaceAll(page, []byte("# Code")) // code ends a section
 		page = regexp.MustCompile(`(?m)^// ?`).ReplaceAll(page, nil)
+		// A comment has no bold text, so the name of a guarantee is the first sentence of its item.
 		page = regexp.MustCompile(`(?m)^  - ([^.\n]+\.)`).ReplaceAll(page, []byte("- **${1}**"))
 	}
 	_, text, found := strings.Cut(string(page), s.heading)
