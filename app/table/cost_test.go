@@ -97,6 +97,20 @@ func TestRoundTripsOfManyRecords(t *testing.T) {
 	})
 }
 
+// The client merges the Gets of concurrent calls, but no BatchGets.
+func TestSingleKeysAreReadWithGet(t *testing.T) {
+	run(t, func(w world) {
+		cached := full.WithCachedCatalog()
+		count := update(cached, ids.Key("1"), func(r *rec) { r.N++ })
+		w.do(put(cached, rec{ID: "1", Email: "x"}), count) // the second call fills the cache
+		batchGets := 0
+		w.Intercept(ports.VerbBatchGet, func(*sim.Exchange) { batchGets++ })
+		w.NoErr(errorOf(full.Get(w.ctx, w.snapshot(), emails.Key("x"))))
+		w.do(get(full, emails.Key("x")), count)
+		require.Zero(w, batchGets)
+	})
+}
+
 func TestWritersOfDistinctRecordsDoNotConflict(t *testing.T) {
 	run(t, func(w world) {
 		w = w.with("fast")
