@@ -43,8 +43,10 @@ var (
 		{"view", service, []int{32, 256, 4096}},
 		{"view-16", service, []int{256}},
 		{"newest-get", service, []int{256}},
+		{"newest-get-16", service, []int{256}},
 		{"update", service, []int{32, 256}},
 		{"update-existing", service, []int{256}},
+		{"update-pessimistic", service, []int{256}},
 		{"batch-counter", service, []int{256}},
 	}
 	rawOperations = []operation{
@@ -53,6 +55,7 @@ var (
 		{"raw-put-unordered", workers, []int{1, 32, 256}},
 		{"raw-batchget-100", workers, []int{1, 32}},
 		{"raw-get", service, []int{32, 256}},
+		{"raw-get-16", service, []int{256}},
 		{"raw-put-default", service, []int{1, 32, 256}},
 		{"raw-put-hot", service, []int{256}},
 		{"raw-delete", service, []int{256}},

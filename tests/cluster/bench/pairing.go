@@ -22,6 +22,8 @@ var pairings = []pairing{
 	{"serializable", "read-4-put", workers, 32, 0.75, "reads four keys and writes a fifth. Of TwoPhaseOnly alone"},
 	{"batch", "update-existing", service, 256, 0.95, "reads and writes two keys that no other call uses. Of Update"},
 	{"batch-zipf", "update-zipf", service, 256, 4, "transfers among 1,000 accounts, with Zipf's law. Of Update"},
+	{"table-update", "keys-update", service, 256, 0.85, "changes a record, with a cached catalog. Of its key by hand"},
+	{"table-page", "keys-page", service, 256, 0.9, "reads 20 records by an index. Of their keys by hand"},
 }
 
 // pairingOf returns the pairing of an operation, or nil.

@@ -44,9 +44,9 @@ func withTarget(ctx context.Context, root string, o options, measure func(target
 	if err != nil {
 		return err
 	}
-	config := rig.Config{Stores: o.stores}
+	config := rig.Config{Stores: o.stores, TiKV: withoutLoadSplits()}
 	if o.readQueue > 0 {
-		config.TiKV = rig.Settings{"readpool.unified.max-tasks-per-worker": o.readQueue}
+		config.TiKV["readpool.unified.max-tasks-per-worker"] = o.readQueue
 	}
 	cluster, err := rig.Start(ctx, servers, dir, config)
 	if err == nil {
@@ -62,6 +62,14 @@ func withTarget(ctx context.Context, root string, o options, measure func(target
 		return fmt.Errorf("%w; data and logs are kept in %s", err, dir)
 	}
 	return errors.Join(err, os.RemoveAll(dir))
+}
+
+// withoutLoadSplits returns the settings with which TiKV splits no region for its load, so that an operation has the
+// same regions in each round.
+func withoutLoadSplits() rig.Settings {
+	return rig.Settings{
+		"split.qps-threshold": 1 << 40, "split.byte-threshold": 1 << 40, "split.region-cpu-overload-threshold-ratio": 0,
+	}
 }
 
 // machine describes the machine that clients and servers share.

@@ -141,8 +141,9 @@ type budget struct {
 
 // mergedGains has the targets for the throughput of a service with 256 calls in flight, as multiples of client-go's.
 var mergedGains = map[string]float64{
-	"raw-get": 2.5, "view": 2.5, "newest-get": 2.5, "view-16": 1.7, "update-existing": 2,
-	"raw-put-default": 2, "raw-delete": 2, "raw-put-16": 1.3, "raw-put-hot": 1.3,
+	"raw-get": 2.5, "view": 2.5, "newest-get": 2.5, "update-existing": 2,
+	"raw-get-16": 2, "view-16": 2, "newest-get-16": 2,
+	"raw-put-default": 2, "raw-delete": 2, "raw-put-16": 1.7, "raw-put-hot": 1.3,
 	"batch-counter": 25,
 }
 
@@ -169,7 +170,9 @@ func costBudgets(r row) []budget {
 	case r.callers == service && r.concurrency > 256:
 		return []budget{{"CPU", cpu <= 0.6}, {"bytes", r.ours.Bytes <= 1800}}
 	case r.callers == service && r.operation == "view" && r.concurrency == 256:
-		return []budget{{"CPU", cpu <= 0.5}, {"bytes", r.ours.Bytes <= 1300}}
+		return []budget{{"CPU", cpu <= 0.45}, {"bytes", r.ours.Bytes <= 1300}}
+	case r.callers == service && r.concurrency == 256:
+		return []budget{{"CPU", cpu <= 0.45}}
 	case r.callers == service && r.concurrency > 1:
 		return []budget{{"CPU", cpu <= 0.5}}
 	case oneKey && r.concurrency == 1:

@@ -63,7 +63,7 @@ func TestBusyGetsMustGainFromMerging(t *testing.T) {
 
 func TestSelectByOperationOrService(t *testing.T) {
 	for name, want := range map[string][]callers{
-		"service": slices.Repeat([]callers{service}, 5), "raw-get": {workers, service}, "view": nil,
+		"service": slices.Repeat([]callers{service}, 6), "raw-get": {workers, service}, "view": nil,
 	} {
 		var got []callers
 		for _, op := range (options{only: []string{name}}).selected(rawOperations) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/tests/workload/measure"
@@ -43,7 +44,14 @@ func prepare(ctx context.Context, db *tikvx.Client, name string, plan []byte) (m
 	if err != nil {
 		return nil, err
 	}
+	name, spread := strings.CutSuffix(name, measure.SpreadSuffix)
 	keys := measure.LoadedKeys()
+	if spread {
+		keys = measure.SpreadKeys()
+		if err := loadSpread(ctx, db, keys); err != nil {
+			return nil, err
+		}
+	}
 	update := func(ctx context.Context, fn txnFunc) error { return db.Update(ctx, fn) }
 	switch name {
 	case "snapshot-get":
@@ -52,25 +60,17 @@ func prepare(ctx context.Context, db *tikvx.Client, name string, plan []byte) (m
 			return err
 		}, nil
 	case "txn-get":
-		return func(ctx context.Context, random *rand.Rand, _ int) error {
-			tx, err := db.Begin(ctx)
-			if err != nil {
-				return err
-			}
-			_, err = tx.Get(ctx, keys.One(random))
-			return err
-		}, nil
+		return txnGetOperation(db, keys), nil
 	case "view":
 		return viewOperation(db, keys), nil
-	case "view-16":
-		spread := measure.SpreadKeys()
-		return viewOperation(db, spread), loadSpread(ctx, db, spread)
 	case "newest-get":
 		return newestGetOperation(db, keys), nil
 	case "update":
 		return updateOperation(update, measure.OwnPair), nil
 	case "update-existing":
 		return updateOperation(update, keys.Pairs()), nil
+	case "update-pessimistic":
+		return lockPairOperation(db, keys.Pairs()), nil
 	case "batch":
 		return updateOperation(db.Batch, keys.Pairs()), nil
 	case "batch-zipf":
@@ -98,6 +98,9 @@ func prepare(ctx context.Context, db *tikvx.Client, name string, plan []byte) (m
 		return coprocessOperation(db, ts, plan), nil
 	case "scan-10000":
 		return scanOperation(db, ts), nil
+	case "table-update", "keys-update", "table-page", "keys-page":
+		p := newPeople(db)
+		return p.operations()[name], p.load(ctx)
 	}
 	return nil, fmt.Errorf("unknown operation %q", name)
 }
@@ -123,6 +126,18 @@ func scanOperation(db *tikvx.Client, ts tikvx.Timestamp) measure.Operation {
 func newestGetOperation(db *tikvx.Client, keys measure.Loaded) measure.Operation {
 	return func(ctx context.Context, random *rand.Rand, _ int) error {
 		_, err := db.Get(ctx, keys.One(random))
+		return err
+	}
+}
+
+// txnGetOperation returns an operation that reads one key in a transaction.
+func txnGetOperation(db *tikvx.Client, keys measure.Loaded) measure.Operation {
+	return func(ctx context.Context, random *rand.Rand, _ int) error {
+		tx, err := db.Begin(ctx)
+		if err != nil {
+			return err
+		}
+		_, err = tx.Get(ctx, keys.One(random))
 		return err
 	}
 }
@@ -169,6 +184,25 @@ func updateOperation(run func(context.Context, txnFunc) error, pairs measure.Pai
 			}
 			return nil
 		})
+	}
+}
+
+// lockPairOperation returns an operation that locks and writes two keys, one after the other, per transaction.
+func lockPairOperation(db *tikvx.Client, pairs measure.PairSource) measure.Operation {
+	value := measure.Value()
+	return func(ctx context.Context, random *rand.Rand, worker int) error {
+		pair := pairs(random, worker)
+		return db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
+			for _, key := range pair {
+				if _, err := tx.Lock(ctx, [][]byte{key}); err != nil {
+					return err
+				}
+				if err := tx.Put(key, value); err != nil {
+					return err
+				}
+			}
+			return nil
+		}, tikvx.Pessimistic())
 	}
 }
 

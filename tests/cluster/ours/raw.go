@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
+	"strings"
 
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/tests/workload/measure"
@@ -13,16 +15,20 @@ import (
 func rawProgram(db *tikvx.Client, dials *measure.Dials) measure.Program {
 	raw, spread, hot := db.Raw(), measure.SpreadKeys(), measure.HotKey()
 	keys, value := measure.LoadedKeys(), measure.Value()
+	get := func(from measure.Loaded) measure.Operation {
+		return func(ctx context.Context, random *rand.Rand, _ int) error {
+			_, err := raw.Get(ctx, from.One(random))
+			return err
+		}
+	}
 	put := func(view *tikvx.Raw) measure.Operation {
 		return func(ctx context.Context, random *rand.Rand, worker int) error {
 			return view.Put(ctx, measure.OwnKey(random, worker), value)
 		}
 	}
 	operations := map[string]measure.Operation{
-		"raw-get": func(ctx context.Context, random *rand.Rand, _ int) error {
-			_, err := raw.Get(ctx, keys.One(random))
-			return err
-		},
+		"raw-get":           get(keys),
+		"raw-get-16":        get(spread),
 		"raw-put":           put(raw),
 		"raw-put-unordered": put(raw.With(tikvx.Unordered())),
 		"raw-put-default":   put(raw),
@@ -41,9 +47,9 @@ func rawProgram(db *tikvx.Client, dials *measure.Dials) measure.Program {
 	return measure.Program{
 		Dials: dials,
 		Load: func(ctx context.Context) error {
-			pairs := make([]tikvx.KV, len(keys))
-			for i, key := range keys {
-				pairs[i] = tikvx.KV{Key: key, Value: value}
+			var pairs []tikvx.KV
+			for _, key := range slices.Concat(keys, spread) {
+				pairs = append(pairs, tikvx.KV{Key: key, Value: value})
 			}
 			return raw.BatchPut(ctx, pairs)
 		},
@@ -51,7 +57,7 @@ func rawProgram(db *tikvx.Client, dials *measure.Dials) measure.Program {
 			if operations[name] == nil {
 				return nil, fmt.Errorf("unknown operation %q", name)
 			}
-			if name == "raw-put-16" {
+			if strings.HasSuffix(name, measure.SpreadSuffix) {
 				_, err := db.Admin().Raw().SplitRegions(ctx, spread.Bounds())
 				return operations[name], err
 			}

@@ -9,6 +9,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"os"
+	"strings"
 	"sync"
 
 	"github.com/pingcap/log"
@@ -64,8 +65,9 @@ func prepare(client *txnkv.Client, name string, plan []byte) (measure.Operation,
 	if err != nil {
 		return nil, err
 	}
+	name, spread := strings.CutSuffix(name, measure.SpreadSuffix)
 	keys := measure.LoadedKeys()
-	if name == "view-16" {
+	if spread {
 		keys = measure.SpreadKeys()
 	}
 	switch name {
@@ -77,7 +79,7 @@ func prepare(client *txnkv.Client, name string, plan []byte) (measure.Operation,
 			_, err := client.GetSnapshot(ts).Get(ctx, keys.One(random))
 			return err
 		}, nil
-	case "txn-get", "view", "view-16":
+	case "txn-get", "view":
 		return func(ctx context.Context, random *rand.Rand, _ int) error {
 			tx, err := client.Begin()
 			if err != nil {
@@ -90,6 +92,8 @@ func prepare(client *txnkv.Client, name string, plan []byte) (measure.Operation,
 		return updateOperation(client, measure.OwnPair), nil
 	case "update-existing":
 		return updateOperation(client, keys.Pairs()), nil
+	case "update-pessimistic":
+		return lockPairOperation(client, keys.Pairs()), nil
 	case "batch-counter":
 		return counterOperation(client), nil
 	case "txn-put":
@@ -171,6 +175,28 @@ func updateOperation(client *txnkv.Client, pairs measure.PairSource) measure.Ope
 		enableFastCommit(tx)
 		for _, key := range pairs(random, worker) {
 			if _, err := tx.Get(ctx, key); err != nil && !tikverr.IsErrNotFound(err) {
+				return err
+			}
+			if err := tx.Set(key, value); err != nil {
+				return err
+			}
+		}
+		return tx.Commit(ctx)
+	}
+}
+
+// lockPairOperation returns an operation that locks and writes two keys, one after the other, per transaction.
+func lockPairOperation(client *txnkv.Client, pairs measure.PairSource) measure.Operation {
+	value := measure.Value()
+	return func(ctx context.Context, random *rand.Rand, worker int) error {
+		tx, err := client.Begin()
+		if err != nil {
+			return err
+		}
+		enableFastCommit(tx)
+		tx.SetPessimistic(true)
+		for _, key := range pairs(random, worker) {
+			if err := tx.LockKeysWithWaitTime(ctx, kv.LockAlwaysWait, key); err != nil {
 				return err
 			}
 			if err := tx.Set(key, value); err != nil {

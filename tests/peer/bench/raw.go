@@ -14,14 +14,18 @@ import (
 func rawProgram(raw *rawkv.Client, dials *measure.Dials) measure.Program {
 	keys, value := measure.LoadedKeys(), measure.Value()
 	spread, hot := measure.SpreadKeys(), measure.HotKey()
+	get := func(from measure.Loaded) measure.Operation {
+		return func(ctx context.Context, random *rand.Rand, _ int) error {
+			_, err := raw.Get(ctx, from.One(random))
+			return err
+		}
+	}
 	put := func(ctx context.Context, random *rand.Rand, worker int) error {
 		return raw.Put(ctx, measure.OwnKey(random, worker), value)
 	}
 	operations := map[string]measure.Operation{
-		"raw-get": func(ctx context.Context, random *rand.Rand, _ int) error {
-			_, err := raw.Get(ctx, keys.One(random))
-			return err
-		},
+		"raw-get":           get(keys),
+		"raw-get-16":        get(spread),
 		"raw-put":           put,
 		"raw-put-unordered": put,
 		"raw-put-default":   put,

@@ -23,6 +23,9 @@ func Key(i int) []byte { return fmt.Appendf(nil, "bench/%08d", i) }
 // SpreadRegions is the number of regions that the keys of [SpreadKeys] are divided among.
 const SpreadRegions = 16
 
+// SpreadSuffix ends the name of an operation that uses [SpreadKeys].
+const SpreadSuffix = "-16"
+
 // SpreadKeys returns a second set of [Keys] keys, in order.
 func SpreadKeys() Loaded {
 	keys := make(Loaded, Keys)
