@@ -26,6 +26,8 @@ type block struct {
 	language, text string
 	// notRun is the reason why the block is not run, and file the name under which it is saved. Both may be "".
 	notRun, file string
+	// source is the path under which the page tells its reader to save a Go block, or "".
+	source string
 	// knowsPD is set if the page has told its reader to set TIKVX_PD before this block.
 	knowsPD bool
 }
@@ -36,6 +38,8 @@ var (
 	inlinePattern  = regexp.MustCompile("`((?:go run|tikvx) [-a-z.][^`]*)`")
 	promptPattern  = regexp.MustCompile(`(?m)^(?:\$ )?((?:go run|tikvx) [-a-z.].*)$`)
 	commentPattern = regexp.MustCompile(`(?m)(^| +)#.*$`)
+	// sourcePattern matches the path of a Go file in the last paragraph of a text.
+	sourcePattern = regexp.MustCompile("`(\\w+/\\w+\\.go)`(?:.|\n.)*\\s*$")
 	// commandPattern matches a tikvx command in a script, with its arguments.
 	commandPattern = regexp.MustCompile(`(?m)(?:^|[|;&(!]|\b(?:if|then|else|do|until)|=\S*) *tikvx ([^|;&)<>\n]*)`)
 	// mentionPattern matches a command that has no arguments, or has a placeholder.
@@ -78,6 +82,9 @@ func parseBlocks(text string) (blocks []block) {
 			b.file = m[2]
 		} else if m != nil {
 			b.notRun = m[2]
+		}
+		if m := sourcePattern.FindStringSubmatch(parts[i-1]); m != nil && b.language == "go" {
+			b.source = m[1]
 		}
 		if b.language != "sh" && b.language != "go" && b.file == "" {
 			transcript := b.text

@@ -25,7 +25,8 @@
 //   - Prompts are confirmed, and "gc" is a dry run.
 //   - A command in running text is run too, unless it is only a command's name or has a placeholder such as FILE.
 //
-// pages_real_test.go has the rules for a run on a real TiKV.
+// pages_module_test.go runs the Go files that the pages tell their reader to save. pages_real_test.go has the rules for
+// a run on a real TiKV.
 
 package main
 
@@ -33,7 +34,6 @@ import (
 	"bufio"
 	"bytes"
 	"context"
-	"encoding/json"
 	"flag"
 	"fmt"
 	"io"
@@ -120,51 +120,6 @@ func runChecks(t *testing.T, b block) {
 	}
 }
 
-// The README's program counts its runs, and its test passes. Both are built once, in an overlay package of this module.
-// A separate module would compile this whole module again.
-func TestProgramOfReadme(t *testing.T) {
-	t.Parallel()
-	program, test := documentedProgram(t)
-	root, err := filepath.Abs(repository)
-	require.NoError(t, err)
-	folder, files := t.TempDir(), map[string]string{}
-	for name, text := range map[string]string{
-		"main.go": strings.ReplaceAll(program, documentedEndpoint, cluster(t, sim.Config{})), "main_test.go": test,
-		"run_test.go": "package main\n\nimport \"testing\"\n\nfunc TestRun(*testing.T) { main() }\n",
-	} {
-		files[filepath.Join(root, "visits", name)] = filepath.Join(folder, name)
-		require.NoError(t, os.WriteFile(filepath.Join(folder, name), []byte(text), 0o600))
-	}
-	overlay, err := json.Marshal(map[string]any{"Replace": files})
-	require.NoError(t, err)
-	require.NoError(t, os.WriteFile(filepath.Join(folder, "overlay.json"), overlay, 0o600))
-	overlaid := filepath.Join(folder, "overlay.json")
-	shell(t, repository, "", "go test -vet=off -c -o "+folder+" -overlay "+overlaid+" ./visits")
-	for round := range 2 {
-		out := shell(t, folder, "", "./visits.test -test.run ^TestRun$")
-		require.Equal(t, fmt.Sprintf("visits: %d\nPASS\n", round+1), out)
-	}
-	require.Equal(t, "PASS\n", shell(t, folder, "", "./visits.test -test.short -test.skip ^TestRun$"))
-}
-
-// documentedProgram returns the README's first Go program, and the first test of package main in the pages.
-func documentedProgram(t *testing.T) (program, test string) {
-	for _, p := range readPages(t) {
-		for _, b := range p.blocks {
-			switch {
-			case b.language != "go" || !strings.HasPrefix(b.text, "package main"):
-			case program == "":
-				program = b.text
-			case test == "" && strings.Contains(b.text, "func Test"):
-				test = b.text
-			}
-		}
-	}
-	require.NotEmpty(t, program)
-	require.NotEmpty(t, test)
-	return program, test
-}
-
 var (
 	servePattern   = regexp.MustCompile(`^tikvx serve`)
 	watchesPattern = regexp.MustCompile(`^(tikvx watch .*\n)+$`)
@@ -174,7 +129,8 @@ var (
 	// endpointPattern matches the host that --pd, -pd or TIKVX_PD names.
 	endpointPattern = regexp.MustCompile(`(?:-pd[ =]|TIKVX_PD=)['"]?(?:\w+://)?([^$'"\s][^:\s]*)`)
 	// setupPattern matches the lines that are left out of a script. Those with "go run" are run separately.
-	setupPattern = regexp.MustCompile(`^(\w+=\S+ )*(make|git|cd|mkdir \.\.|\.ci/|go ([^r]|run \.( |$)|run \./tests/))`)
+	setupPattern = regexp.MustCompile(
+		`^(\w+=\S+ )*(make|git|cd|mkdir \.\.|\.ci/|go ([^r]|run \./(visits|likes|tests/)))`)
 	// externalPattern matches the programs that need a container engine, an installer or a network.
 	externalPattern = regexp.MustCompile(`(?m)(^|[|;&(]) *(docker|podman|kubectl|tiup|curl|wget|ssh|sudo|pd-ctl) `)
 	// messagePattern matches the scripts that may write to standard error: they report a summary or a failure.

@@ -1,6 +1,6 @@
 // Command docs checks the project's documentation:
 //
-//   - The Go code in the pages is compiled and run.
+//   - The Go code in the pages is compiled and run. So are the files that they tell a reader to save in one module.
 //   - The tikvx commands in the pages run against "tikvx serve". Blocks that are marked as not run are listed.
 //   - The links of all Markdown files lead to existing files and headings. So do the names of pages in the comments
 //     and messages of the code, in all modules.
@@ -38,7 +38,7 @@ func check() error {
 	}
 	for _, args := range [][]string{
 		append([]string{"test", "-run", "^(Example|TestPages|TestExamples)", "."}, packages...),
-		{"test", "./cmd/tikvx", "-run", "Of(Pages|Readme|Help)$", "-pages", "."},
+		{"test", "./cmd/tikvx", "-run", "Of(Pages|Help)$", "-pages", "."},
 	} {
 		if out, err := exec.Command("go", args...).CombinedOutput(); err != nil {
 			return fmt.Errorf("%w\n%s", err, out)
