@@ -166,6 +166,10 @@ once. Until a command's first request succeeds, a failure may mean a wrong setti
 therefore gives up after three attempts (AWS_MAX_ATTEMPTS), or after 20 seconds of throttling (status
 429 or 503). "status" always stops after three attempts, unless it has --verify.
 
+An object above 64 MiB is downloaded over eight connections, which send requests until the download ends.
+For a restore, therefore use credentials that renew themselves or outlast it, and let no job delete its
+base meanwhile.
+
 If the credentials have expired or are invalid, the command reloads them from their source, such as a
 profile or an IAM role. It waits up to five minutes for expired credentials to be renewed. Changed AWS_*
 variables need a restart, so a request with an expired AWS_SESSION_TOKEN fails at once, and says so.
@@ -177,6 +181,7 @@ variables need a restart, so a request with an expired AWS_SESSION_TOKEN fails a
     the folder.
   - If a file is damaged before its upload, the job skips it and the following segments, and resumes at
     a new base.
+  - With --copy-keep, the job always keeps at least two bases in the bucket.
   - If objects are never deleted, the job's memory and its hourly listing keep growing.
   - The job deletes an object that is older than --copy-keep once the local file is gone, if it is that
     old by both PD's clock and the bucket's.
