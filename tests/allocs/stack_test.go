@@ -63,6 +63,3 @@ func useLargeFrame() {
 	var frame [2 << 10]byte
 	keepOnStack(frame[:])
 }
-
-//go:noinline
-func keepOnStack([]byte) {}

@@ -55,6 +55,11 @@ func (a *replyBuffer) Release() {
 	a.cluster.free = append(a.cluster.free, a)
 }
 
+// Expense implements [ports.Metered]. Like TiKV, the stub reports some times and work.
+func (*replyBuffer) Expense() ports.Expense {
+	return ports.Expense{Sent: 80, Received: 120, Queued: 200, Served: 300, Work: ports.Work{Keys: 1, Versions: 1}}
+}
+
 var value = "0123456789abcdef"
 
 func (w *stubCluster) takeBuffer() *replyBuffer {
@@ -73,6 +78,11 @@ func (w *stubCluster) takeBuffer() *replyBuffer {
 
 func (w *stubCluster) Submit(_ ports.Endpoint, _ *ports.Header, req ports.Request, _ ports.Instant, tok ports.Tok,
 	sink ports.Sink) {
+	sink.Post(w.reply(req, tok))
+}
+
+// reply returns the event with the reply to a request.
+func (w *stubCluster) reply(req ports.Request, tok ports.Tok) ports.Event {
 	a := w.takeBuffer()
 	ev := ports.Event{Kind: ports.EventReply, Tok: tok, Lease: a}
 	switch req := req.(type) {
@@ -87,7 +97,10 @@ func (w *stubCluster) Submit(_ ports.Endpoint, _ *ports.Header, req ports.Reques
 	case *ports.PessimisticLockRequest:
 		ev.Reply = &a.lock
 	case *ports.PrewriteRequest:
+		a.prewrite.OnePCCommitTS = 0
 		ev.Reply = &a.prewrite
+	case *ports.TxnHeartBeatRequest:
+		ev.Reply = &ports.TxnHeartBeatReply{}
 	case *ports.CommitRequest:
 		a.commit.CommitTS = req.CommitTS
 		ev.Reply = &a.commit
@@ -99,11 +112,11 @@ func (w *stubCluster) Submit(_ ports.Endpoint, _ *ports.Header, req ports.Reques
 	case *ports.RawScanRequest:
 		a.rawScan.Pairs = a.pairs(a.rawScan.Pairs, w.page(req.Range.Start, int(req.Limit)))
 		ev.Reply = &a.rawScan
-	case *ports.RawPutRequest:
-		a.rawWrite.Of = ports.VerbRawPut
+	case *ports.RawPutRequest, *ports.RawBatchPutRequest:
+		a.rawWrite.Of = req.Verb()
 		ev.Reply = &a.rawWrite
 	}
-	sink.Post(ev)
+	return ev
 }
 
 // pairs fills list with one pair per key, all with the same value.
@@ -135,11 +148,15 @@ func (w *stubCluster) Now() ports.Instant { return 1 }
 func (w *stubCluster) Arm(ports.Instant, ports.Tok, ports.Sink) {}
 
 func (w *stubCluster) Timestamp(_ ports.Instant, tok ports.Tok, sink ports.Sink) {
+	sink.Post(ports.Event{Kind: ports.EventTimestamp, Tok: tok, TS: w.nextTimestamp(1 << ports.LogicalBits)})
+}
+
+// nextTimestamp returns a timestamp that exceeds the previous one by step.
+func (w *stubCluster) nextTimestamp(step ports.Timestamp) ports.Timestamp {
 	w.mu.Lock()
-	w.ts += 1 << ports.LogicalBits
-	ts := w.ts
-	w.mu.Unlock()
-	sink.Post(ports.Event{Kind: ports.EventTimestamp, Tok: tok, TS: ts})
+	defer w.mu.Unlock()
+	w.ts += step
+	return w.ts
 }
 
 func (w *stubCluster) HasTimestampService() bool { return false }
@@ -188,10 +205,14 @@ func (w *stubCluster) allRegions() []ports.Region {
 	return w.regionList
 }
 
+// newStubCluster returns a cluster whose timestamps begin long after the safe point, so that all reads are young.
+func newStubCluster(regions int) *stubCluster {
+	return &stubCluster{regions: regions, ts: ports.ComposeTimestamp(time.Hour.Milliseconds(), 0)}
+}
+
 // open returns a client of a new stub cluster.
 func open(t testing.TB, regions int, opts ...app.ClientOption) (*app.Client, *stubCluster) {
-	// The timestamps begin long after the safe point, so that all reads are young.
-	w := &stubCluster{regions: regions, ts: ports.ComposeTimestamp(time.Hour.Milliseconds(), 0)}
+	w := newStubCluster(regions)
 	c, err := app.New(app.Ports{Network: w, Oracle: w, Placement: w, Timers: w}, append(opts, app.WithSeed(1))...)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, c.Close(t.Context())) })
