@@ -66,6 +66,22 @@ func (m *Metrics) newPDSeries(kind string) prometheus.Observer {
 	return m.pdWaits.WithLabelValues(kind)
 }
 
+// commitLabels are the labels of a commit.
+type commitLabels struct{ outcome, mode string }
+
+func (m *Metrics) newCommitSeries(l commitLabels) prometheus.Counter {
+	return m.commits.WithLabelValues(l.outcome, l.mode)
+}
+
+// pauseSeries are the series of one reason for backoffs.
+type pauseSeries struct{ count, seconds prometheus.Counter }
+
+func (m *Metrics) newPauseSeries(reason string) pauseSeries {
+	return pauseSeries{m.backoffs.WithLabelValues(reason), m.backoffTime.WithLabelValues(reason)}
+}
+
+func (m *Metrics) newJobSeries(job string) prometheus.Counter { return m.jobs.WithLabelValues(job) }
+
 // requestSeries are the series that each request of one command type changes.
 type requestSeries struct {
 	duration                                        prometheus.Observer
