@@ -28,6 +28,16 @@ func growStackForRawGet(use bool) {
 	}
 }
 
+// growStackForUpdate makes room for an update that commits.
+//
+//go:noinline
+func growStackForUpdate(use bool) {
+	if use {
+		var room [6144]byte
+		keepOnStack(room[:])
+	}
+}
+
 // keepOnStack prevents the compiler from removing an unused array.
 //
 //go:noinline

@@ -122,6 +122,14 @@ func (c *commitChecks) asserted(key []byte) buffer.State {
 	return state
 }
 
+// assertionBuffer returns the assertions, which must not be changed.
+func (c *commitChecks) assertionBuffer() *buffer.Buffer {
+	if c == nil {
+		return new(buffer.Buffer)
+	}
+	return &c.assertions
+}
+
 // addLocked makes the commit of an optimistic transaction lock a key, and fail if the key has a newer version.
 func (c *commitChecks) addLocked(key []byte) { c.locked.Delete(key) }
 

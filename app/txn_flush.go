@@ -300,7 +300,7 @@ func (p *flusher) commit(ctx context.Context, op string, o *txn.Outcome) (Commit
 	case flushed.Primary == nil: // the writes were only existence checks, and all passed
 		o.Kind = txn.Committed
 	default:
-		mode, err = t.runCommit(ctx, op, deadline, o, &commitAttempt{locks: t.checks.locks(), flushed: flushed})
+		mode, err = t.runCommit(ctx, op, deadline, o, &commitAttempt{flushed: flushed})
 	}
 	t.guard.finish(OutcomeOf(err))
 	if err != nil {

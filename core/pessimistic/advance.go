@@ -24,7 +24,7 @@ func (s *Session) advanceReadTS() (Action, bool) {
 	s.hasRead, s.statementReads, c.stage = false, nil, finishing
 	s.advancedTS = c.ts
 	for _, key := range s.locks.seenUnlocked {
-		s.locks.keys[string(key)].seenTS = 0
+		s.locks.find(key).seenTS = 0
 	}
 	s.locks.seenUnlocked = nil
 	return Action{}, false

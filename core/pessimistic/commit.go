@@ -65,13 +65,13 @@ func (s *Session) startCommit() (Action, bool) {
 		c.prewritten, s.phase = s.phase == prewritten, committing
 		return Action{}, false // the heartbeat stops first
 	}
-	a := Action{Kind: Commit, Locks: txn.Locks{
+	a := Action{Kind: Commit, Locks: &txn.Locks{
 		Keys: l.locked(), Primary: l.primary, ForUpdateTS: l.forUpdateTS, ReadTS: s.maxReadTS, Late: l.lateRequest,
 		Seen: l.versions.View(), Prewritten: c.prewritten,
 		Blind: !s.hasRead && !s.config.FailOnLock && !s.config.ChosenStart && !c.contended,
 	}}
 	for _, key := range a.Locks.Keys {
-		k := l.keys[string(key)]
+		k := l.find(key)
 		if s.config.Serializable {
 			a.Locks.LockedAt = append(a.Locks.LockedAt, k.ts)
 		}

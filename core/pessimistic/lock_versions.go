@@ -13,7 +13,7 @@ func (s *Session) timestampBounds() (ts ports.Timestamp, key []byte, absent port
 	absent = ports.MaxTimestamp
 	for i := range s.call.targets {
 		w := &s.call.targets[i]
-		at := s.locks.keys[string(w.key)].ts
+		at := s.locks.find(w.key).ts
 		if w.absentTS != 0 {
 			at, absent = w.absentTS, min(absent, w.absentTS)
 		}
@@ -57,7 +57,7 @@ func (s *Session) locksAheadOfReads() bool { return s.hasRead && s.call.options.
 // lacksVersion reports whether the application or its later reads need the key's locked version, and that version is
 // not known yet.
 func (s *Session) lacksVersion(w *lockTarget) bool {
-	k, o := s.locks.keys[string(w.key)], &s.call.options
+	k, o := s.locks.find(w.key), &s.call.options
 	needed := o.Values || o.Existence || k.state == reserved && s.locksAheadOfReads()
 	return needed && w.requested && k.state != unlocked && !k.known
 }
@@ -107,7 +107,7 @@ func (s *Session) onRead(r *Result) {
 // recordVersion records a read's result for one key; v is nil if the key has no value. It returns false if the version
 // under a shared lock is not the one that the transaction reads.
 func (s *Session) recordVersion(w *lockTarget, v *Version) bool {
-	c, k := &s.call, s.locks.keys[string(w.key)]
+	c, k := &s.call, s.locks.find(w.key)
 	if c.stage == comparingAbsent {
 		return v == nil && s.baseTS(w.key) == cmp.Or(c.options.At, s.readTS)
 	}

@@ -10,7 +10,7 @@ import (
 
 // lockSet holds the keys for which the transaction has requested a lock.
 type lockSet struct {
-	// keys indexes the entries by key. all lists them in the order of their first requests.
+	// all lists the entries in the order of their first requests. keys indexes them once there are more than fewKeys.
 	keys map[string]*lockedKey `fp:"-"`
 	all  []*lockedKey
 	// seenUnlocked lists the keys that have a seenTS.
@@ -94,9 +94,25 @@ const (
 	formerPrimary
 )
 
+// fewKeys is the number of keys up to which a linear search is cheaper than an index.
+const fewKeys = 8
+
+// find returns the entry of a key, or nil if no lock was requested for it.
+func (l *lockSet) find(key []byte) *lockedKey {
+	if l.keys != nil {
+		return l.keys[string(key)]
+	}
+	for _, k := range l.all {
+		if bytes.Equal(k.key, key) {
+			return k
+		}
+	}
+	return nil
+}
+
 // state returns the state of the lock on a key.
 func (l *lockSet) state(key []byte) lockState {
-	if k := l.keys[string(key)]; k != nil {
+	if k := l.find(key); k != nil {
 		return k.state
 	}
 	return unlocked
@@ -104,7 +120,7 @@ func (l *lockSet) state(key []byte) lockState {
 
 // recordRequest records that a lock on a key is being requested.
 func (l *lockSet) recordRequest(key []byte, forced bool) {
-	k := l.keys[string(key)]
+	k := l.find(key)
 	if k == nil {
 		l.add(&lockedKey{key: key, verifyTS: forced, mayHaveOrphan: forced})
 		return
@@ -120,8 +136,16 @@ func (l *lockSet) listSeen(k *lockedKey) {
 }
 
 func (l *lockSet) add(k *lockedKey) {
-	put(&l.keys, k.key, k)
+	if l.all == nil {
+		l.all = make([]*lockedKey, 0, fewKeys)
+	}
 	l.all = append(l.all, k)
+	if len(l.all) <= fewKeys {
+		return
+	}
+	for _, unindexed := range l.all[len(l.keys):] {
+		put(&l.keys, unindexed.key, unindexed)
+	}
 }
 
 func put[V any](m *map[string]V, key []byte, v V) {
@@ -159,13 +183,13 @@ func (l *lockSet) release(keys [][]byte) {
 	if i, found := slices.BinarySearchFunc(keys, l.primary, bytes.Compare); found && (l.pinned || l.count > len(keys)) {
 		keys = slices.Delete(keys, i, i+1)
 	} else if found {
-		l.keys[string(l.primary)].history, l.primary = formerPrimary, nil
+		l.find(l.primary).history, l.primary = formerPrimary, nil
 	}
 	if len(keys) == 0 {
 		return
 	}
 	for _, key := range keys {
-		l.keys[string(key)].lock = lock{}
+		l.find(key).lock = lock{}
 	}
 	l.count, l.releasing, l.releasedTS = l.count-len(keys), keys, l.forUpdateTS
 }
@@ -190,7 +214,7 @@ func (l *lockSet) recordCleanup(keys [][]byte, c Cleanup) {
 		l.cleanups[c.ID] = keys
 	}
 	for _, key := range keys {
-		k := l.keys[string(key)]
+		k := l.find(key)
 		k.cleanup = c.ID
 		if c.ID != 0 {
 			continue

@@ -60,7 +60,7 @@ func (s *Session) Mark(key []byte, set, unset buffer.Marks, writes *buffer.Buffe
 // its value. Its version cannot be compared with the entry, so the result is the timestamp at which the transaction
 // reads that key.
 func (s *Session) entryReadTS(key []byte) ports.Timestamp {
-	switch k := s.locks.keys[string(key)]; {
+	switch k := s.locks.find(key); {
 	case s.statement.running && !s.statement.hadRead:
 		return s.readTS
 	case s.statement.running, k != nil && k.state != unlocked && !k.known:
@@ -79,7 +79,7 @@ func (s *Session) hidesChange(w *lockTarget) bool {
 	if !w.hasEntryRead {
 		return false
 	}
-	read, l := s.entries.byKey[string(w.key)], s.locks.keys[string(w.key)].lock
+	read, l := s.entries.byKey[string(w.key)], s.locks.find(w.key).lock
 	if w.absentTS != 0 {
 		l = lock{ts: w.absentTS, known: true}
 	}

@@ -45,7 +45,7 @@ type undoneLocks struct {
 // scheduleRereads schedules the rereads and the release for the statement that is ending.
 func (s *Session) scheduleRereads() {
 	reads := slices.DeleteFunc(s.statement.reads, func(r lockedRead) bool {
-		k := s.locks.keys[string(r.key)]
+		k := s.locks.find(r.key)
 		return k.state != reserved || k.ts >= s.readTS
 	})
 	slices.SortFunc(reads, lockedRead.compare)
@@ -78,7 +78,7 @@ func (s *Session) onReread(r *Result) {
 	for _, read := range done {
 		var v *Version
 		v, found = takeVersion(found, read.key)
-		if r.Failed || !s.locks.keys[string(read.key)].confirm(v) {
+		if r.Failed || !s.locks.find(read.key).confirm(v) {
 			unconfirmed[string(read.key)] = true
 		}
 	}

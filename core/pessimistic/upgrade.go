@@ -48,7 +48,7 @@ func (s *Session) isSharable(key []byte) bool {
 	if _, found := slices.BinarySearchFunc(s.neverShared, key, bytes.Compare); found {
 		return false
 	}
-	k := s.locks.keys[string(key)]
+	k := s.locks.find(key)
 	return k == nil || k.shared || k.state == unlocked && (k.history == neverPrimary || k.sharedPrimary)
 }
 
@@ -64,7 +64,7 @@ func (s *Session) upgradeLocks() (Action, bool) {
 	}
 	for i := range c.targets {
 		w := &c.targets[i]
-		k := l.keys[string(w.key)]
+		k := l.find(w.key)
 		if !w.upgrades || k.upgrade.applied || p.Keys != nil && k.upgrade.ts != p.ForUpdateTS {
 			continue
 		}
@@ -76,7 +76,7 @@ func (s *Session) upgradeLocks() (Action, bool) {
 		return Action{}, false
 	}
 	c.request = p.Keys
-	return Action{Kind: Acquire, Acquire: p}, true
+	return Action{Kind: Acquire, Acquire: new(p)}, true
 }
 
 func (s *Session) onUpgrade(r *Result) {
@@ -85,7 +85,7 @@ func (s *Session) onUpgrade(r *Result) {
 	l.finishedTxn = r.Ended
 	l.lateRequest = l.lateRequest || r.Cleanup.Orphans
 	for _, key := range c.request {
-		k := l.keys[string(key)]
+		k := l.find(key)
 		k.upgrade.ts = max(k.upgrade.ts, r.TS)
 	}
 	switch {
@@ -110,7 +110,7 @@ func (s *Session) recordUpgrades(found []txn.Held) {
 			c.targets[w].upgrades = false
 			continue
 		}
-		k := l.keys[string(key)]
+		k := l.find(key)
 		k.upgrade.applied = true
 		k.ts = found[i].TS
 		l.forUpdateTS = max(l.forUpdateTS, k.ts)
@@ -123,7 +123,7 @@ func (s *Session) checkUpgrades() {
 	c := &s.call
 	for i := range c.targets {
 		w := &c.targets[i]
-		if k := s.locks.keys[string(w.key)]; w.upgrades && k.ts > k.upgrade.checkedTS && s.conflicts(w, k.ts) {
+		if k := s.locks.find(w.key); w.upgrades && k.ts > k.upgrade.checkedTS && s.conflicts(w, k.ts) {
 			s.fail(End{Verdict: Conflict, Key: w.key})
 			return
 		}

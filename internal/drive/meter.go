@@ -65,8 +65,9 @@ type tally struct {
 // peerRing is a ring buffer of the peers that received the latest requests. A small buffer suffices because the
 // attempts for one region follow each other closely.
 type peerRing struct {
+	// added counts the peers that were added. The entries of recent from that index on are unused.
+	added  int
 	recent [32]peer
-	next   int
 }
 
 // peer is a region's peer on a store.
@@ -77,11 +78,11 @@ type peer struct {
 
 // record adds p to the ring and reports whether it was new.
 func (r *peerRing) record(p peer) bool {
-	if slices.Contains(r.recent[:], p) {
+	if slices.Contains(r.recent[:min(r.added, len(r.recent))], p) {
 		return false
 	}
-	r.recent[r.next] = p
-	r.next = (r.next + 1) % len(r.recent)
+	r.recent[r.added%len(r.recent)] = p
+	r.added++
 	return true
 }
 
@@ -128,7 +129,8 @@ func (d *Driver) EndMeter(m, outer *Meter, read func(*Spending)) {
 	}
 	read(&t.sum)
 	if outer == nil || !outer.absorb(t) {
-		*t = tally{}
+		t.sum = Spending{}
+		t.peers.added = 0
 		d.tallies.Put(t)
 	}
 }
@@ -141,7 +143,7 @@ func (m *Meter) absorb(t *tally) (kept bool) {
 		m.tally.sum.Add(&t.sum)
 		return false
 	}
-	t.peers = peerRing{} // each call counts the peers of its own requests
+	t.peers.added = 0 // each call counts the peers of its own requests
 	m.tally = t
 	return true
 }
@@ -156,16 +158,18 @@ func (d *Driver) UseMeters() {
 	}
 }
 
-// lockMeter locks the operation's meter, which must not be nil, and returns its tally until unlockMeter. Costs are
-// added in place, because a temporary [Spending] would make the stack of each new goroutine grow.
-func (o *operation) lockMeter() *tally {
-	m := o.meter
+// lockMeter locks a meter, and returns its tally until the caller unlocks m.mu. Costs are added in place, because a
+// temporary [Spending] would make the stack of each new goroutine grow.
+func (d *Driver) lockMeter(m *Meter) *tally {
 	m.mu.Lock()
 	if m.tally == nil {
-		m.tally = o.driver.tallies.Get().(*tally)
+		m.tally = d.tallies.Get().(*tally)
 	}
 	return m.tally
 }
+
+// lockMeter locks the operation's meter, which must not be nil, until unlockMeter.
+func (o *operation) lockMeter() *tally { return o.driver.lockMeter(o.meter) }
 
 func (o *operation) unlockMeter() { o.meter.mu.Unlock() }
 
@@ -201,10 +205,10 @@ func (o *operation) chargeUnfinished(r *ports.RequestEnd) {
 	s.Details.addRequest(r)
 }
 
-// chargePause adds a backoff or wait to the meter.
-func (o *operation) chargePause(reason string, elapsed time.Duration) {
-	s := &o.lockMeter().sum
-	defer o.unlockMeter()
+// ChargePause adds a backoff or wait to a meter.
+func (d *Driver) ChargePause(m *Meter, reason string, elapsed time.Duration) {
+	s := &d.lockMeter(m).sum
+	defer m.mu.Unlock()
 	s.Paused += elapsed
 	*s.Pauses.fieldFor(reason) += elapsed
 }

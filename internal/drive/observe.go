@@ -104,11 +104,13 @@ func (o *operation) startObserving(ctx context.Context) {
 
 // onSend records a request that is about to be sent.
 func (o *operation) onSend(e *sm.Effect) {
-	act := activity{
-		gen: e.Tok.Gen, verb: e.Request.Verb(), store: e.To.Store, region: e.Header.Region.ID, startedAt: o.now,
-		deadline: e.At, ctx: o.ctx, otherZone: o.otherZone(e.To.Store) || o.otherZone(e.Header.Via.Store),
-		replica: e.Replica,
-	}
+	act := o.addActivity(requestActivity, e)
+	act.verb = e.Request.Verb()
+	act.store = e.To.Store
+	act.region = e.Header.Region.ID
+	act.otherZone = o.otherZone(e.To.Store) || o.otherZone(e.Header.Via.Store)
+	act.replica = e.Replica
+	act.ctx = o.ctx
 	if o.hooks != nil || o.meter != nil {
 		act.txn = ports.TxnOf(e.Request)
 	}
@@ -120,7 +122,17 @@ func (o *operation) onSend(e *sm.Effect) {
 		r.Txn = act.txn
 		act.ctx = o.hooks.OnRequestStart(o.ctx, r)
 	}
-	o.inFlight = append(o.inFlight, act)
+}
+
+// addActivity records the start of the activity that an effect causes. The caller completes the record in place.
+func (o *operation) addActivity(kind activityKind, e *sm.Effect) *activity {
+	o.inFlight = append(o.inFlight, activity{})
+	act := &o.inFlight[len(o.inFlight)-1]
+	act.gen = e.Tok.Gen
+	act.kind = kind
+	act.startedAt = o.now
+	act.deadline = e.At
+	return act
 }
 
 // requestStart describes a request of the operation, except for its transaction.
@@ -150,9 +162,9 @@ func (o *operation) otherZone(id ports.StoreID) bool {
 
 // onQuery records the start of a PD query.
 func (o *operation) onQuery(e *sm.Effect) {
-	o.inFlight = append(o.inFlight, activity{gen: e.Tok.Gen, kind: queryActivity, startedAt: o.now, deadline: e.At})
+	act := o.addActivity(queryActivity, e)
 	if o.reportsPDWaits() {
-		o.inFlight[len(o.inFlight)-1].reason = pdKindOfQuery(e.Query.Kind)
+		act.reason = pdKindOfQuery(e.Query.Kind)
 	}
 }
 
@@ -161,11 +173,11 @@ func (o *operation) onBackoffStart(e *sm.Effect) {
 	if observer := o.driver.cfg.Observer; observer != nil {
 		observer.OnBackoff(e.Pause, e.At.Sub(o.now))
 	}
-	act := activity{gen: e.Tok.Gen, kind: backoffActivity, startedAt: o.now, reason: e.Pause}
+	act := o.addActivity(backoffActivity, e)
+	act.reason = e.Pause
 	if e.Pause == backoff.TxnLock.String() || e.Pause == backoff.TxnLockFast.String() {
 		act.holder = o.env.TakeHolder()
 	}
-	o.inFlight = append(o.inFlight, act)
 }
 
 // reportLocks reports the locks that the state machine met in its last step. Locks that cause a backoff are reported to
@@ -290,7 +302,7 @@ func (o *operation) reportRegionLoad(act *activity, ev *ports.Event) {
 func (o *operation) reportBackoff(act *activity, now ports.Instant) {
 	elapsed := max(now.Sub(act.startedAt), 0) // a resumed wait for a store slot may end with an event posted earlier
 	if o.meter != nil {
-		o.chargePause(act.reason, elapsed)
+		o.driver.ChargePause(o.meter, act.reason, elapsed)
 	}
 	if h := o.hooks; h != nil {
 		h.OnPause(o.ctx, ports.Pause{Reason: act.reason, Elapsed: elapsed})
@@ -318,7 +330,7 @@ func (o *operation) detach() {
 				Replica: act.replica,
 			})
 		case backoffActivity:
-			o.chargePause(act.reason, now.Sub(act.startedAt))
+			o.driver.ChargePause(o.meter, act.reason, now.Sub(act.startedAt))
 		case queryActivity, pdActivity:
 			if act.reason != "" {
 				o.chargePD(max(now.Sub(act.startedAt), 0))

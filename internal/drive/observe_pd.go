@@ -48,13 +48,9 @@ func (o *operation) reportsPDWaits() bool { return o.observed && o.owner != nil 
 
 // onPDWait records the start of a wait for PD. It does nothing if kind is empty.
 func (o *operation) onPDWait(e *sm.Effect, kind string) {
-	if kind == "" || !o.reportsPDWaits() {
-		return
+	if kind != "" && o.reportsPDWaits() {
+		o.addActivity(pdActivity, e).reason = kind
 	}
-	o.inFlight = append(o.inFlight, activity{})
-	a := &o.inFlight[len(o.inFlight)-1] // in place, without a copy
-	a.gen, a.kind, a.reason = e.Tok.Gen, pdActivity, kind
-	a.startedAt, a.deadline = o.now, e.At
 }
 
 // finishPDWait reports the wait for PD that ev completes.

@@ -51,13 +51,6 @@ func (p Pauses) Less(part *Pauses) Pauses {
 	}
 }
 
-// Pause returns the cost of one backoff or wait. reason is a Reason of [ports.Pause].
-func Pause(reason string, elapsed time.Duration) Spending {
-	s := Spending{Paused: elapsed}
-	*s.Pauses.fieldFor(reason) = elapsed
-	return s
-}
-
 // fieldFor returns the field that accumulates the waits with the given reason.
 func (p *Pauses) fieldFor(reason string) *time.Duration {
 	switch reason {

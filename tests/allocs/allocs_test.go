@@ -57,7 +57,7 @@ func TestAllocsCommit(t *testing.T) {
 		}
 	})
 	t.Logf("one-key commit: %v", got)
-	require.LessOrEqual(t, got, 12.0)
+	require.LessOrEqual(t, got, 5.0)
 	require.NotZero(t, w.sent)
 }
 

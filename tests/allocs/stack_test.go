@@ -15,13 +15,14 @@ import (
 
 // The calls are rejected at once, so only their early growth can have made room on the stack. Some of the depths are
 // just below the size of a stack, whichever size new goroutines start with.
-func TestAllocsOfStackHappenAtTheStartOfARead(t *testing.T) {
+func TestAllocsOfStackHappenAtTheStartOfACall(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // a collection may shrink a stack
 	c, _ := open(t, 1)
 	raw := c.Raw()
 	var noContext context.Context
 	for name, call := range map[string]func() error{
 		"view":    func() error { return c.View(noContext, nil) },
+		"update":  func() error { return c.Update(noContext, nil) },
 		"raw get": func() error { return errorOf(raw.Get(noContext, nil)) },
 	} {
 		for depth := range 200 {

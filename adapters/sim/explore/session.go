@@ -73,7 +73,7 @@ func (t *transition) drive(a pessimistic.Action) {
 			a.Acquire.Probe = t.x.config.probes
 			a.Acquire.NoPush = a.Acquire.NoPush || c.program.BlockReaders
 			m := &txn.Acquire{}
-			m.Init(a.Acquire)
+			m.Init(*a.Acquire)
 			t.start(m)
 		case pessimistic.Release:
 			if t.release(&a); c.program.GoesOn {
@@ -88,7 +88,7 @@ func (t *transition) drive(a pessimistic.Action) {
 			t.stopHeartbeat()
 		case pessimistic.Commit, pessimistic.Rollback:
 			a.Locks.Late = a.Locks.Late || c.relocked // the session does not see the heartbeat's requests
-			t.commit(txn.Params{View: c.history.buffer().View(), Locks: a.Locks, Abort: a.Kind == pessimistic.Rollback})
+			t.commit(txn.Params{View: c.history.buffer().View(), Locks: *a.Locks, Abort: a.Kind == pessimistic.Rollback})
 		}
 		if c.machine != nil || c.awaited != 0 {
 			return
