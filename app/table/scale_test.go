@@ -141,7 +141,7 @@ func (c crowd) rate(t *testing.T, through *table.Table[item], call itemCall) flo
 }
 
 // Hits scale with the stores by default, and all other calls with a cached catalog. At full size, this is the benchmark
-// of docs/performance.md.
+// of docs/internals/measurements.md.
 func TestLargeClusterServesATable(t *testing.T) {
 	crowds := []crowd{{6, 4, 8, 60 * time.Millisecond, 0.75}} // a short run is noisy
 	if isFullSize() {
