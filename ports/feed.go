@@ -1,6 +1,6 @@
 package ports
 
-import "strconv"
+import "github.com/tikvx/tikvx/ports/enum"
 
 // Feeder is a [Network] that can read the change feeds of stores (TiKV: cdcpb.ChangeData/EventFeedV2, with the feature
 // stream-multiplexing). An implementation uses no resources for feeds before the first OpenFeed.
@@ -109,13 +109,9 @@ const (
 
 // String returns the kind's name, such as "resolved".
 func (k FeedEventKind) String() string {
-	names := [...]string{
+	return enum.Name(k, "FeedEventKind", []string{
 		"rows", "resolved", "region error", "congested", "duplicate", "incompatible", "other cluster", "too old",
-	}
-	if int(k) < len(names) {
-		return names[k]
-	}
-	return "FeedEventKind(" + strconv.Itoa(int(k)) + ")"
+	})
 }
 
 // FeedEvent is an event of one registration. Only the fields that belong to Kind are set.
@@ -151,11 +147,7 @@ const (
 
 // String returns the kind's name, such as "prewrite".
 func (k RowKind) String() string {
-	names := [...]string{"unknown", "prewrite", "commit", "rollback", "committed", "initialized"}
-	if int(k) < len(names) {
-		return names[k]
-	}
-	return "RowKind(" + strconv.Itoa(int(k)) + ")"
+	return enum.Name(k, "RowKind", []string{"unknown", "prewrite", "commit", "rollback", "committed", "initialized"})
 }
 
 // FeedRow is one row of a feed (cdcpb.Event.Row).

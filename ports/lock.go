@@ -1,5 +1,7 @@
 package ports
 
+import "github.com/tikvx/tikvx/ports/enum"
+
 // LockKind is the type of a lock or of a mutation (TiKV: kvrpcpb.Op).
 type LockKind uint8
 
@@ -55,7 +57,7 @@ const (
 
 // String implements [fmt.Stringer].
 func (m LockMode) String() string {
-	return nameOf(m, "LockMode", []string{
+	return enum.Name(m, "LockMode", []string{
 		LockModeUnknown: "unknown", LockModeShared: "shared", LockModeExclusive: "exclusive", LockModeUpgrade: "upgrade",
 	})
 }

@@ -3,6 +3,8 @@ package dump
 import (
 	"strings"
 	"unicode"
+
+	"github.com/tikvx/tikvx/ports/enum"
 )
 
 // Dialect says how the fields of a CSV or TSV file are quoted or escaped. PostgreSQL and MySQL end every row with a
@@ -29,10 +31,7 @@ const (
 
 // String returns the name of the dialect in lower case.
 func (d Dialect) String() string {
-	if names := [...]string{"default", "csv", "postgresql", "mysql", "none"}; int(d) < len(names) {
-		return names[d]
-	}
-	return "invalid"
+	return enum.Name(d, "Dialect", []string{"default", "csv", "postgresql", "mysql", "none"})
 }
 
 func (d Dialect) hasQuotes() bool  { return d == DialectDefault || d == DialectCSV }

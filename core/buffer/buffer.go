@@ -11,6 +11,7 @@ import (
 	"math"
 
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/ports/enum"
 )
 
 // MaxKeySize is the maximum key length in bytes; client-go also stores key lengths in 16 bits. A store's own limit is
@@ -57,12 +58,7 @@ var refusals = [...]string{
 }
 
 // String implements [fmt.Stringer].
-func (r Refusal) String() string {
-	if int(r) < len(refusals) {
-		return refusals[r]
-	}
-	return "invalid"
-}
+func (r Refusal) String() string { return enum.Name(r, "Refusal", refusals[:]) }
 
 // State is the state of a key in a buffer.
 type State uint8
@@ -78,12 +74,7 @@ const (
 var states = [...]string{"absent", "present", "deleted"}
 
 // String implements [fmt.Stringer].
-func (s State) String() string {
-	if int(s) < len(states) {
-		return states[s]
-	}
-	return "invalid"
-}
+func (s State) String() string { return enum.Name(s, "State", states[:]) }
 
 // Buffer is the ordered write buffer of one transaction. It is not safe for concurrent use, except that read-only calls
 // may run concurrently. Views are safe for concurrent use. The zero Buffer is empty and has no limits.

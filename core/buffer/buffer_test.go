@@ -89,9 +89,9 @@ func TestInsertKeepsExistenceCheck(t *testing.T) {
 func TestRefusalAndStateStrings(t *testing.T) {
 	require.Equal(t, "key exists", KeyExists.String())
 	require.Equal(t, "savepoint gone", SavepointGone.String())
-	require.Equal(t, "invalid", Refusal(200).String())
+	require.Equal(t, "Refusal(200)", Refusal(200).String())
 	require.Equal(t, "deleted", Deleted.String())
-	require.Equal(t, "invalid", State(200).String())
+	require.Equal(t, "State(200)", State(200).String())
 }
 
 func TestBorrowedSlicesNeverChange(t *testing.T) {

@@ -2,9 +2,9 @@ package buffer
 
 import (
 	"bytes"
-	"strconv"
 
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/ports/enum"
 )
 
 // Want tells the caller of [Overlay.Next] what the overlay needs in order to continue.
@@ -22,11 +22,7 @@ const (
 
 // String implements [fmt.Stringer].
 func (w Want) String() string {
-	names := [...]string{WantNothing: "nothing", WantPage: "page", WantEnd: "end"}
-	if int(w) < len(names) {
-		return names[w]
-	}
-	return "Want(" + strconv.Itoa(int(w)) + ")"
+	return enum.Name(w, "Want", []string{WantNothing: "nothing", WantPage: "page", WantEnd: "end"})
 }
 
 // Overlay merges a view with a snapshot that is read page by page, in key order. The view's entries take precedence,

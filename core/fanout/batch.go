@@ -1,11 +1,10 @@
 package fanout
 
 import (
-	"strconv"
-
 	"github.com/tikvx/tikvx/core/route"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/ports/enum"
 )
 
 // Batch is the keys of one request, or keys that are waiting for a request. The keys are sorted and distinct.
@@ -98,11 +97,7 @@ const (
 
 // String implements [fmt.Stringer].
 func (l Leads) String() string {
-	names := [...]string{NoLead: "no lead", Early: "early", Alone: "alone", Only: "only"}
-	if int(l) < len(names) {
-		return names[l]
-	}
-	return "Leads(" + strconv.Itoa(int(l)) + ")"
+	return enum.Name(l, "Leads", []string{NoLead: "no lead", Early: "early", Alone: "alone", Only: "only"})
 }
 
 // size returns a batch's size in bytes.

@@ -9,6 +9,7 @@ import (
 	"github.com/tikvx/tikvx/core/backoff"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/ports/enum"
 )
 
 // BarrierPrefix starts the names of the GC barriers that clients create automatically.
@@ -63,13 +64,9 @@ const (
 
 // String implements [fmt.Stringer].
 func (s HolderState) String() string {
-	names := [...]string{
+	return enum.Name(s, "HolderState", []string{
 		HolderHeld: "held", HolderTooOld: "too old", HolderRefused: "refused", HolderLost: "lost", HolderLeft: "left",
-	}
-	if int(s) < len(names) {
-		return names[s]
-	}
-	return "HolderState(" + strconv.Itoa(int(s)) + ")"
+	})
 }
 
 // Verdict reports a change of a holder's state. Every state but HolderHeld is final.

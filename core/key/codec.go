@@ -4,7 +4,8 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
-	"strconv"
+
+	"github.com/tikvx/tikvx/ports/enum"
 )
 
 // ErrMalformed reports a key that was not written by [AppendMemcomparable].
@@ -22,13 +23,7 @@ const (
 )
 
 // String implements [fmt.Stringer].
-func (m Mode) String() string {
-	names := [...]string{Txn: "txn", Raw: "raw"}
-	if int(m) < len(names) {
-		return names[m]
-	}
-	return "Mode(" + strconv.Itoa(int(m)) + ")"
-}
+func (m Mode) String() string { return enum.Name(m, "Mode", []string{Txn: "txn", Raw: "raw"}) }
 
 // Codec translates between user keys and PD's key space, in which region boundaries are expressed. It also adds the
 // keyspace prefix to requests and removes it from replies. The zero Codec is for transactional keys.

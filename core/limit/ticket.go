@@ -3,10 +3,10 @@ package limit
 import (
 	"cmp"
 	"container/heap"
-	"strconv"
 	"time"
 
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/ports/enum"
 )
 
 // Ticket is a [SlotClaim] with its state at a [Gate].
@@ -48,11 +48,9 @@ const (
 
 // String implements [fmt.Stringer].
 func (s TicketState) String() string {
-	names := [...]string{TicketIdle: "idle", TicketWaiting: "waiting", TicketGranted: "granted", TicketExpired: "expired"}
-	if int(s) < len(names) {
-		return names[s]
-	}
-	return "TicketState(" + strconv.Itoa(int(s)) + ")"
+	return enum.Name(s, "TicketState", []string{
+		TicketIdle: "idle", TicketWaiting: "waiting", TicketGranted: "granted", TicketExpired: "expired",
+	})
 }
 
 // State returns the claim's state.

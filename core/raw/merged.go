@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/ports/enum"
 )
 
 // A write of more than maxSharedWrite bytes gains little from sharing a request, and would delay the others. A shared
@@ -175,10 +176,7 @@ const (
 
 // String implements [fmt.Stringer].
 func (c Cancellation) String() string {
-	if names := [...]string{InFlight: "in flight", Withdrawn: "withdrawn", Postponed: "postponed"}; int(c) < len(names) {
-		return names[c]
-	}
-	return "invalid"
+	return enum.Name(c, "Cancellation", []string{InFlight: "in flight", Withdrawn: "withdrawn", Postponed: "postponed"})
 }
 
 // Cancel records that the call of write i was cancelled.

@@ -1,11 +1,11 @@
 package sm
 
 import (
-	"strconv"
 	"time"
 
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/ports/enum"
 )
 
 // EffectKind identifies the action that a machine requests from its runner.
@@ -52,17 +52,13 @@ const (
 
 // String implements [fmt.Stringer].
 func (k EffectKind) String() string {
-	names := [...]string{
+	return enum.Name(k, "EffectKind", []string{
 		EffectSend: "send", EffectTimestamp: "timestamp", EffectArm: "arm", EffectQuery: "query",
 		EffectProbe: "probe", EffectAsk: "ask", EffectLearn: "learn", EffectTell: "tell", EffectForget: "forget",
 		EffectAnswer: "answer", EffectSafePoint: "safe point", EffectAdminister: "administer", EffectOpen: "open",
 		EffectMore: "more", EffectCancel: "cancel",
 		EffectOpenFeed: "open feed", EffectRegister: "register", EffectDeregister: "deregister",
-	}
-	if int(k) < len(names) {
-		return names[k]
-	}
-	return "EffectKind(" + strconv.Itoa(int(k)) + ")"
+	})
 }
 
 // Effect is one request from a machine to its runner. Only the fields of its kind are set. Pointers are valid until the

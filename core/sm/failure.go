@@ -1,10 +1,10 @@
 package sm
 
 import (
-	"strconv"
 	"time"
 
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/ports/enum"
 )
 
 // FailureCode classifies the failure of an operation. The core packages use codes; package app converts them to errors.
@@ -53,18 +53,14 @@ const (
 
 // String implements [fmt.Stringer].
 func (c FailureCode) String() string {
-	names := [...]string{
+	return enum.Name(c, "FailureCode", []string{
 		FailNone: "none", FailCancelled: "cancelled", FailDeadline: "deadline", FailLost: "lost",
 		FailRejected: "rejected", FailConflict: "conflict", FailKeyExists: "key exists",
 		FailTxnAborted: "txn aborted", FailTxnTooOld: "txn too old", FailUnsupported: "unsupported",
 		FailMisuse: "misuse", FailProtocol: "protocol", FailTooOld: "too old", FailLocked: "locked",
 		FailLockTimeout: "lock timeout", FailDeadlock: "deadlock", FailAssertion: "assertion",
 		FailThrottled: "throttled", FailRefused: "refused",
-	}
-	if int(c) < len(names) {
-		return names[c]
-	}
-	return "FailureCode(" + strconv.Itoa(int(c)) + ")"
+	})
 }
 
 // Attempt is one entry of an operation's history.

@@ -1,9 +1,8 @@
 package sm
 
 import (
-	"strconv"
-
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/ports/enum"
 )
 
 // Phase is a stage of a transaction whose duration is reported to observers.
@@ -26,14 +25,10 @@ const (
 
 // String implements [fmt.Stringer].
 func (p Phase) String() string {
-	names := [...]string{
+	return enum.Name(p, "Phase", []string{
 		PhaseNone: "none", PhaseLock: "lock", PhasePrewrite: "prewrite", PhaseTimestamp: "timestamp",
 		PhaseCommit: "commit", PhaseValidate: "validate",
-	}
-	if int(p) < len(names) {
-		return names[p]
-	}
-	return "Phase(" + strconv.Itoa(int(p)) + ")"
+	})
 }
 
 // Phased is a root machine whose time the runner divides into phases.

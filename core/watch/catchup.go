@@ -1,12 +1,12 @@
 package watch
 
 import (
-	"strconv"
 	"time"
 
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/ts"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/ports/enum"
 )
 
 // Action is what the caller must do for a [Batch]. Only a watch with [Spec].Spills has other actions than Yield.
@@ -23,11 +23,7 @@ const (
 
 // String returns the action's name.
 func (a Action) String() string {
-	names := [...]string{Yield: "yield", Spill: "spill", Read: "read"}
-	if int(a) < len(names) {
-		return names[a]
-	}
-	return "Action(" + strconv.Itoa(int(a)) + ")"
+	return enum.Name(a, "Action", []string{Yield: "yield", Spill: "spill", Read: "read"})
 }
 
 // catchUp is the state of a round that keeps its changes with the caller instead of in the buffer; see the package

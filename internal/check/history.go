@@ -2,9 +2,9 @@ package check
 
 import (
 	"slices"
-	"strconv"
 
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/ports/enum"
 )
 
 // Version is one committed version of a key.
@@ -45,11 +45,7 @@ const (
 
 // String implements [fmt.Stringer].
 func (o Outcome) String() string {
-	names := [...]string{Unknown: "unknown", Committed: "committed", Aborted: "aborted"}
-	if int(o) < len(names) {
-		return names[o]
-	}
-	return "Outcome(" + strconv.Itoa(int(o)) + ")"
+	return enum.Name(o, "Outcome", []string{Unknown: "unknown", Committed: "committed", Aborted: "aborted"})
 }
 
 // Txn is one transaction as its client saw it. Receipt is a key that no other

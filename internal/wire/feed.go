@@ -2,11 +2,11 @@ package wire
 
 import (
 	"encoding/binary"
-	"strconv"
 
 	"github.com/pingcap/kvproto/pkg/metapb"
 
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/ports/enum"
 )
 
 // The change feed's messages (cdcpb.proto) are encoded and decoded without kvproto's package cdcpb, so that programs do
@@ -83,11 +83,9 @@ const (
 
 // String implements [fmt.Stringer].
 func (a FeedAction) String() string {
-	names := [...]string{FeedRegister: "register", FeedDeregister: "deregister", FeedNotifyTxnStatus: "notify txn status"}
-	if int(a) < len(names) {
-		return names[a]
-	}
-	return "FeedAction(" + strconv.Itoa(int(a)) + ")"
+	return enum.Name(a, "FeedAction", []string{
+		FeedRegister: "register", FeedDeregister: "deregister", FeedNotifyTxnStatus: "notify txn status",
+	})
 }
 
 // FeedRequest is a decoded request of a change feed.

@@ -14,7 +14,7 @@ var surface = []string{
 	"adapters/sim/mvcc", "adapters/sim/serve", "adapters/sim/simtest", "adapters/sim/view",
 	"app", "app/audit", "app/backup", "app/dump", "app/feed", "app/lease", "app/query", "app/record", "app/table",
 	"app/tuple",
-	"ports", "ports/porttest", "ports/redact",
+	"ports", "ports/enum", "ports/porttest", "ports/redact",
 }
 
 // importable returns the packages that must be in [surface]. Commands, examples and tests are no part of the library.

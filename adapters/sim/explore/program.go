@@ -2,7 +2,8 @@ package explore
 
 import (
 	"slices"
-	"strconv"
+
+	"github.com/tikvx/tikvx/ports/enum"
 )
 
 // OpKind is the type of an operation.
@@ -78,7 +79,7 @@ const (
 
 // String implements [fmt.Stringer].
 func (k OpKind) String() string {
-	names := [...]string{
+	return enum.Name(k, "OpKind", []string{
 		Write: "write", Get: "get", BatchGet: "batch get", Lock: "lock", Share: "share", Statement: "statement",
 		Attempt: "attempt", Put: "put", Delete: "delete", Guard: "guard", TryLock: "try lock",
 		LockIfExists: "lock if exists", CheckExistence: "check existence", ShareValues: "share values",
@@ -86,11 +87,7 @@ func (k OpKind) String() string {
 		FirstRun: "first run", PinPrimary: "pin primary", Flush: "flush", Abort: "abort", Advance: "advance",
 		Timestamp: "timestamp", GuardAt: "guard at", ShareAt: "share at", Touch: "touch", Scan: "scan",
 		ScanFirst: "scan first", ScanLast: "scan last", InsertAndDelete: "insert and delete", Reserve: "reserve",
-	}
-	if int(k) < len(names) {
-		return names[k]
-	}
-	return "OpKind(" + strconv.Itoa(int(k)) + ")"
+	})
 }
 
 // Op is one operation of a program.

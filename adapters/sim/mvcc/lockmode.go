@@ -1,6 +1,6 @@
 package mvcc
 
-import "strconv"
+import "github.com/tikvx/tikvx/ports/enum"
 
 // Keep says how a store keeps a pessimistic lock after it has responded (src/storage/txn/scheduler.rs:
 // PessimisticLockMode). The response does not reveal the mode. Losing a lock is safe, because prewrite checks for
@@ -18,11 +18,7 @@ const (
 
 // String implements [fmt.Stringer].
 func (k Keep) String() string {
-	names := [...]string{KeepReplicated: "replicated", KeepInMemory: "in memory", KeepNothing: "nothing"}
-	if int(k) < len(names) {
-		return names[k]
-	}
-	return "Keep(" + strconv.Itoa(int(k)) + ")"
+	return enum.Name(k, "Keep", []string{KeepReplicated: "replicated", KeepInMemory: "in memory", KeepNothing: "nothing"})
 }
 
 // LoseLocks removes a region's in-memory pessimistic locks, as when its leader steps down, and returns their number.

@@ -2,10 +2,10 @@ package mvcc
 
 import (
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/ports/enum"
 )
 
 // This file has master's rules for the queue of a key with a shared lock (src/storage/lock_manager/
@@ -38,11 +38,7 @@ const (
 
 // String implements [fmt.Stringer].
 func (r DismissalReason) String() string {
-	names := [...]string{MayRetry: "may retry", LockLost: "lock lost", QueueFull: "queue full"}
-	if int(r) < len(names) {
-		return names[r]
-	}
-	return "DismissalReason(" + strconv.Itoa(int(r)) + ")"
+	return enum.Name(r, "DismissalReason", []string{MayRetry: "may retry", LockLost: "lock lost", QueueFull: "queue full"})
 }
 
 // Dismissed returns the waiters that were dismissed since the last call. The caller must respond to them.

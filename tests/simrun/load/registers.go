@@ -1,9 +1,8 @@
 package load
 
 import (
-	"strconv"
-
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/ports/enum"
 )
 
 // Registers is a workload whose calls must be linearizable.
@@ -57,9 +56,5 @@ const (
 
 // String implements [fmt.Stringer].
 func (k RegisterKind) String() string {
-	names := [...]string{RegisterRead: "read", RegisterSwap: "swap", RegisterWrite: "write"}
-	if int(k) < len(names) {
-		return names[k]
-	}
-	return "RegisterKind(" + strconv.Itoa(int(k)) + ")"
+	return enum.Name(k, "RegisterKind", []string{RegisterRead: "read", RegisterSwap: "swap", RegisterWrite: "write"})
 }

@@ -3,11 +3,11 @@ package execute
 import (
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/tikvx/tikvx/adapters/sim/internal/message"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/ports/enum"
 )
 
 // API is the stores' API configuration, which determines the requests that they accept (TiKV: storage.api-version and
@@ -32,10 +32,7 @@ const (
 
 // String returns TiKV's name for the configuration, or "any".
 func (a API) String() string {
-	if a < APIs {
-		return [APIs]string{APIAny: "any", APIV1: "V1", APIV1TTL: "V1ttl", APIV2: "V2"}[a]
-	}
-	return "API(" + strconv.Itoa(int(a)) + ")"
+	return enum.Name(a, "API", []string{APIAny: "any", APIV1: "V1", APIV1TTL: "V1ttl", APIV2: "V2"})
 }
 
 // rejectIfUnsupported sets an error in b if the API configuration does not allow the request, and reports whether it

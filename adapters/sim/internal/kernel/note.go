@@ -1,6 +1,6 @@
 package kernel
 
-import "strconv"
+import "github.com/tikvx/tikvx/ports/enum"
 
 // Note is a kind of record in the hash and trace of a run. Its numeric value is part of the hash.
 type Note uint8
@@ -50,7 +50,7 @@ const (
 
 // String implements [fmt.Stringer].
 func (n Note) String() string {
-	names := [...]string{
+	return enum.Name(n, "Note", []string{
 		NoteSubmit: "submit", NoteArrive: "arrive", NoteExecute: "execute", NoteReply: "reply", NoteLost: "lost",
 		NoteUnsent: "unsent", NoteTimer: "timer", NoteTimestamp: "timestamp", NotePlaced: "placed",
 		NoteRefused: "refused", NoteProbed: "probed", NoteFault: "fault", NoteSplit: "split", NoteLeader: "leader",
@@ -60,9 +60,5 @@ func (n Note) String() string {
 		NoteReady: "ready", NoteCompact: "compact", NoteWait: "wait", NoteBehind: "behind", NoteSevered: "severed",
 		NoteDisk: "disk", NoteMended: "mended", NoteFlashback: "flashback", NoteOverload: "overload",
 		NoteRelief: "relief", NoteBuckets: "buckets", NoteBucketsKnown: "buckets known",
-	}
-	if int(n) < len(names) {
-		return names[n]
-	}
-	return "Note(" + strconv.Itoa(int(n)) + ")"
+	})
 }

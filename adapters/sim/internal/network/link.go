@@ -3,10 +3,10 @@ package network
 import (
 	"cmp"
 	"slices"
-	"strconv"
 
 	"github.com/tikvx/tikvx/adapters/sim/internal/store"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/ports/enum"
 )
 
 // link is the connection of a client to an address. Requests and replies keep their order on it, but a store may
@@ -103,11 +103,7 @@ const (
 
 // String implements [fmt.Stringer].
 func (w Way) String() string {
-	names := [...]string{BothWays: "both ways", ToStore: "to store", ToClient: "to client"}
-	if int(w) < len(names) {
-		return names[w]
-	}
-	return "Way(" + strconv.Itoa(int(w)) + ")"
+	return enum.Name(w, "Way", []string{BothWays: "both ways", ToStore: "to store", ToClient: "to client"})
 }
 
 // Ways is the number of Way values.

@@ -2,9 +2,9 @@ package network
 
 import (
 	"bytes"
-	"strconv"
 
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/ports/enum"
 )
 
 // Uplink is a client's connection to the whole cluster. Package simtest uses it to inject the faults that the client
@@ -46,14 +46,10 @@ const (
 
 // String implements [fmt.Stringer].
 func (d Delivery) String() string {
-	names := [...]string{
+	return enum.Name(d, "Delivery", []string{
 		Deliver: "is delivered", CutApplied: "reaches the store", CutLost: "is lost", CutUnsent: "is not sent",
 		CutLate: "reaches the store late", RejectConflict: "meets a write conflict", Lose: "is lost again",
-	}
-	if int(d) < len(names) {
-		return names[d]
-	}
-	return "Delivery(" + strconv.Itoa(int(d)) + ")"
+	})
 }
 
 // UplinkOf returns the uplink of a client.

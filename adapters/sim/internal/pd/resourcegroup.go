@@ -2,10 +2,10 @@ package pd
 
 import (
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/ports/enum"
 )
 
 // QuotaRule says how PD divides the tokens of a resource group among its clients.
@@ -26,11 +26,9 @@ const (
 
 // String implements [fmt.Stringer].
 func (r QuotaRule) String() string {
-	names := [QuotaRules]string{QuotaEven: "even", QuotaByRequests: "by requests", QuotaByDemand: "by demand"}
-	if int(r) < len(names) {
-		return names[r]
-	}
-	return "QuotaRule(" + strconv.Itoa(int(r)) + ")"
+	return enum.Name(r, "QuotaRule", []string{
+		QuotaEven: "even", QuotaByRequests: "by requests", QuotaByDemand: "by demand",
+	})
 }
 
 // resourceManager is the state of PD's resource manager. In the simulator, resource groups are cluster-wide.

@@ -2,11 +2,11 @@ package region
 
 import (
 	"slices"
-	"strconv"
 
 	"github.com/tikvx/tikvx/adapters/sim/internal/choose"
 	"github.com/tikvx/tikvx/adapters/sim/internal/kernel"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/ports/enum"
 )
 
 // PeerChange is one change of a region's peers (raft_cmdpb.ChangePeerRequest).
@@ -30,11 +30,9 @@ const (
 
 // String implements [fmt.Stringer].
 func (k PeerChangeKind) String() string {
-	names := [...]string{ChangeToVoter: "to voter", ChangeToLearner: "to learner", ChangeToNothing: "to nothing"}
-	if int(k) < len(names) {
-		return names[k]
-	}
-	return "PeerChangeKind(" + strconv.Itoa(int(k)) + ")"
+	return enum.Name(k, "PeerChangeKind", []string{
+		ChangeToVoter: "to voter", ChangeToLearner: "to learner", ChangeToNothing: "to nothing",
+	})
 }
 
 // ChangePeers applies a configuration change to a region. A single change applies directly, several changes enter joint

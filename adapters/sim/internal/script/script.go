@@ -13,6 +13,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/internal/message"
 	"github.com/tikvx/tikvx/internal/textfile"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/ports/enum"
 )
 
 // Action is the fault that a script rule injects.
@@ -37,12 +38,7 @@ const (
 )
 
 // String returns the word for the action in a script.
-func (a Action) String() string {
-	if a < numActions {
-		return actionNames[a]
-	}
-	return "Action(" + strconv.Itoa(int(a)) + ")"
-}
+func (a Action) String() string { return enum.Name(a, "Action", actionNames[:]) }
 
 var actionNames = [numActions]string{
 	"lose-request", "lose-reply", "busy", "crash", "hang", "transfer", "merge", "move-peer", "isolate",

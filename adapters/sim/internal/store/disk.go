@@ -1,6 +1,6 @@
 package store
 
-import "strconv"
+import "github.com/tikvx/tikvx/ports/enum"
 
 // DiskUsage says how full the disk of a store is (components/tikv_util/src/sys/disk.rs: DiskUsage).
 type DiskUsage uint8
@@ -16,9 +16,7 @@ const (
 
 // String implements [fmt.Stringer].
 func (u DiskUsage) String() string {
-	names := [...]string{DiskNormal: "normal", DiskAlmostFull: "almost full", DiskAlreadyFull: "already full"}
-	if int(u) < len(names) {
-		return names[u]
-	}
-	return "DiskUsage(" + strconv.Itoa(int(u)) + ")"
+	return enum.Name(u, "DiskUsage", []string{
+		DiskNormal: "normal", DiskAlmostFull: "almost full", DiskAlreadyFull: "already full",
+	})
 }
