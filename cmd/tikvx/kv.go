@@ -68,7 +68,7 @@ func putCommand(t *target) *cobra.Command {
 	keys := t.keyFlags()
 	var values valueFlags
 	var ttl time.Duration
-	var atomic atomicFlag
+	var unordered unorderedFlag
 	var allowEmpty allowEmptyFlag
 	cmd := &cobra.Command{
 		Use: "put KEY VALUE", Aliases: []string{"set"}, Short: "Set a key", Args: valueArgs(2),
@@ -82,7 +82,7 @@ func putCommand(t *target) *cobra.Command {
 			if ttl != 0 && !keys.raw {
 				return usageError("--ttl needs --raw: transactional keys do not expire")
 			}
-			if err := atomic.check(cmd, keys.raw); err != nil {
+			if err := unordered.check(keys.raw); err != nil {
 				return err
 			}
 			key, err := keys.parse("KEY", args[0])
@@ -96,7 +96,7 @@ func putCommand(t *target) *cobra.Command {
 			write := func(_ context.Context, tx *tikvx.Txn) error { return tx.Put(key, value) }
 			put := func(ctx context.Context, db *tikvx.Client) error {
 				if keys.raw {
-					return atomic.view(db).Put(ctx, key, value, tikvx.TTL(ttl))
+					return db.Raw(unordered.options()...).Put(ctx, key, value, tikvx.TTL(ttl))
 				}
 				return db.Update(ctx, write)
 			}
@@ -109,7 +109,7 @@ func putCommand(t *target) *cobra.Command {
 	}
 	keys.add(cmd)
 	values.add(cmd)
-	atomic.add(cmd)
+	unordered.add(cmd)
 	t.addMixKinds(cmd)
 	t.addIgnoreTables(cmd)
 	allowEmpty.add(cmd)
@@ -118,13 +118,13 @@ func putCommand(t *target) *cobra.Command {
 }
 
 func delCommand(t *target) *cobra.Command {
-	var atomic atomicFlag
+	var unordered unorderedFlag
 	keys := t.keyFlags()
 	cmd := &cobra.Command{
 		Use: "del KEY", Aliases: []string{"delete"}, Short: "Delete a key", Args: exactArgs(1),
 		Long: "Delete a key. It is not an error if the key does not exist.\n\n" + rawWriteHelp,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := atomic.check(cmd, keys.raw); err != nil {
+			if err := unordered.check(keys.raw); err != nil {
 				return err
 			}
 			key, err := keys.parse("KEY", args[0])
@@ -134,7 +134,7 @@ func delCommand(t *target) *cobra.Command {
 			write := func(_ context.Context, tx *tikvx.Txn) error { return tx.Delete(key) }
 			del := func(ctx context.Context, db *tikvx.Client) error {
 				if keys.raw {
-					return atomic.view(db).Delete(ctx, key)
+					return db.Raw(unordered.options()...).Delete(ctx, key)
 				}
 				return db.Update(ctx, write)
 			}
@@ -145,7 +145,7 @@ func delCommand(t *target) *cobra.Command {
 		},
 	}
 	keys.add(cmd)
-	atomic.add(cmd)
+	unordered.add(cmd)
 	t.addMixKinds(cmd)
 	t.addIgnoreTables(cmd)
 	return cmd
@@ -157,4 +157,4 @@ To find the table, it reads the prefixes of a tuple key, so their regions must r
 
 Outside keyspaces, the command checks the region that it writes and the cluster's first regions.
 Unless you add --mix-kinds, a raw write fails if it finds transactional keys there, and a transactional
-write fails if it finds only raw keys. Use --atomic=false only for raw keys that are written only once.`
+write fails if it finds only raw keys.`

@@ -12,7 +12,7 @@ import (
 
 // loadFlagOf maps the name of a load option, as it appears in an error, to the flag that sets the option.
 var loadFlagOf = map[string]string{
-	"Atomic": "--atomic", "RawOptions": "--for-cas without --raw",
+	"Atomic": "--atomic", "RawOptions": "--unordered without --raw",
 	"CSV.Columns": "--columns", "CSV.Separator": "--separator",
 }
 

@@ -139,7 +139,7 @@ func TestLoadReadsTheColumnsOfCSV(t *testing.T) {
 	t.Parallel()
 	u := cli{t: t, pd: cluster(t, sim.Config{RawKeys: true})}
 	u.expectWithInput("Ada|1\n", "loaded 1 raw key\n",
-		"load", "--raw", "--for-cas", "--no-header", "--columns", "2,1", "--separator", "|")
+		"load", "--raw", "--unordered", "--no-header", "--columns", "2,1", "--separator", "|")
 	const repeated = "Key;Value\r\n2;old\r\n2;Grace"
 	status, _, stderr := callWith(t, repeated, "load", "--raw", "--pd", u.pd)
 	require.Equal(t, statusUsage, status, stderr)
@@ -245,7 +245,7 @@ func TestVerifyUsesNoCluster(t *testing.T) {
 func TestLoadErrorsNameFlags(t *testing.T) {
 	t.Parallel()
 	for flag, want := range map[string]string{
-		"--for-cas":     "--for-cas without --raw: the input has transactional keys",
+		"--unordered":   "--unordered without --raw: the input has transactional keys",
 		"--separator=x": "--separator: must be a tab",
 		"--columns=0,1": "--columns: each column must be",
 	} {

@@ -33,7 +33,7 @@ func TestCompareAndSwapReportsResultInExitStatus(t *testing.T) {
 	fails("does not have the expected value", `{"swapped":false,"previous":"1"}`+"\n", "2", "--old", "0", "--json")
 	u.expectWithInput("1", `{"swapped":true,"previous":"1"}`+"\n", "raw", "cas", "k", "2", "--old", "-", "--json")
 	u.expect("2", "get", "--raw", "k")
-	u.expect("", "put", "--raw", "--atomic", "k", "3")
+	u.expect("", "put", "--raw", "k", "3")
 	fails("does not have the expected value", "", "--old", "2", "--delete")
 	u.expect("", "raw", "cas", "k", "--old", "3", "--delete")
 	u.expect("0\n", "count", "--raw")
@@ -62,19 +62,19 @@ func TestSwapWithLostResponseIsUnknown(t *testing.T) {
 }
 
 func TestRawWritesAreAtomicByDefault(t *testing.T) {
-	for _, cmd := range []*cobra.Command{putCommand(&target{}), delCommand(&target{})} {
-		require.Equal(t, "true", cmd.Flag("atomic").DefValue, cmd.Name())
+	for _, cmd := range []*cobra.Command{putCommand(&target{}), delCommand(&target{}), loadCommand(&target{})} {
+		require.Equal(t, "false", cmd.Flag("unordered").DefValue, cmd.Name())
 	}
-	require.Equal(t, "true", loadCommand(&target{}).Flag("for-cas").DefValue)
 }
 
-func TestAtomicFlagSelectsAtomicMode(t *testing.T) {
+func TestUnorderedFlagSelectsUnorderedWrites(t *testing.T) {
 	db, _, err := embed.Open(sim.Config{RawKeys: true})
 	require.NoError(t, err)
 	defer db.Close(context.Background())
-	for _, atomic := range []atomicFlag{false, true} {
-		_, err := atomic.view(db).PutIfAbsent(t.Context(), []byte("k"), []byte("v")) // needs the atomic mode
-		require.Equal(t, bool(atomic), err == nil, err)
+	for _, unordered := range []unorderedFlag{false, true} {
+		view := db.Raw(unordered.options()...)
+		_, err := view.PutIfAbsent(t.Context(), []byte("k"), []byte("v")) // needs the atomic mode
+		require.Equal(t, bool(unordered), err != nil, err)
 	}
 }
 
@@ -116,7 +116,7 @@ func TestCompareAndSwapRejectsInvalidFlags(t *testing.T) {
 		"raw cas k --absent --delete":             `2 ^--delete cannot be used with --absent or --ttl`,
 		"raw cas k - --old -":                     `2 ^only one of VALUE and --old`,
 		"raw cas k 00 --old x --value-format hex": `2 ^--old: `,
-		"put k v --atomic":                        `2 ^--atomic needs --raw`,
-		"del k --atomic":                          `2 ^--atomic needs --raw`,
+		"put k v --unordered":                     `2 ^--unordered needs --raw`,
+		"del k --unordered":                       `2 ^--unordered needs --raw`,
 	})
 }
