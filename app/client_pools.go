@@ -57,7 +57,7 @@ type pools struct {
 	rawSplits  *drive.Pool[admin.Split]
 	checksums  *drive.Pool[admin.RangeJob]
 
-	// shared holds the values of [Access.Shared].
+	// shared holds the values of [access.Shared].
 	shared sync.Map
 }
 

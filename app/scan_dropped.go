@@ -78,7 +78,7 @@ func observeScan[T any](
 
 // NoteDropped reports that a loop over a sequence that reads r has continued after err. The commit or the [Client.View]
 // behind r then fails. No request is sent.
-func (Access) NoteDropped(ctx context.Context, r Reader, err error) {
+func (access) NoteDropped(ctx context.Context, r Reader, err error) {
 	if ctx == nil {
 		ctx = context.Background()
 	}

@@ -21,9 +21,9 @@ type scanSettings struct {
 	// pageSize is valid if hasPageSize is set, and sampleStep if sampled is set.
 	pageSize, sampleStep int
 	hasPageSize, sampled bool
-	// longPages is set by [Access.LongPages], and exactPages by [Access.ExactPageSize].
+	// longPages is set by [access.LongPages], and exactPages by [access.ExactPageSize].
 	longPages, exactPages bool
-	// frozen is set for a scan of a reader from [Access.FreezeWrites].
+	// frozen is set for a scan of a reader from [access.FreezeWrites].
 	frozen *frozenReader
 }
 

@@ -10,11 +10,11 @@ import (
 
 // ReadPoint returns the access to the client of r, and the timestamp at which r now reads the committed versions of the
 // keys. It sends no request. Both results are zero unless r is a transaction or a snapshot, also behind
-// [Access.FreezeWrites]: an application's reader may change keys and values, or move on to another transaction.
+// [access.FreezeWrites]: an application's reader may change keys and values, or move on to another transaction.
 //
 // The timestamp is 0 if r may see other versions: if its transaction has written or locked one of the keys or is
 // [Pipelined], and if its snapshot has no time or [ReadCommitted]. It is also 0 in a search, which must see every read.
-func (Access) ReadPoint(r Reader, keys ...[]byte) (Access, ports.Timestamp) {
+func (access) ReadPoint(r Reader, keys ...[]byte) (Access, ports.Timestamp) {
 	switch r := r.(type) {
 	case *frozenReader:
 		if a, ts := (Access{}).ReadPoint(r.Reader, keys...); !slices.ContainsFunc(keys, r.writes.Has) {

@@ -7,11 +7,11 @@ import (
 	"sync/atomic"
 )
 
-// turn is one run of a loop's body, for a pair that a reader from [Access.FreezeWrites] has returned.
+// turn is one run of a loop's body, for a pair that a reader from [access.FreezeWrites] has returned.
 type turn struct {
 	loop *frozenReader
 	pair KV
-	// isStale is set if an earlier turn has changed the pair. The turn's first call of [Access.IsStale] for the pair's key
+	// isStale is set if an earlier turn has changed the pair. The turn's first call of [access.IsStale] for the pair's key
 	// compares the values, because the turn's own writes follow that call.
 	isStale bool
 	// comparison is the number of that comparison within the transaction, or 0 before it.
@@ -38,9 +38,9 @@ func (r *runningTurns) rollbackTo(n uint64) {
 	}
 }
 
-// RunTurn calls the body of a loop for a pair that a reader from [Access.FreezeWrites] has returned, and returns its
-// result. Meanwhile [Access.IsStale] knows the pair.
-func (Access) RunTurn(frozen Reader, pair KV, body func() bool) bool {
+// RunTurn calls the body of a loop for a pair that a reader from [access.FreezeWrites] has returned, and returns its
+// result. Meanwhile [access.IsStale] knows the pair.
+func (access) RunTurn(frozen Reader, pair KV, body func() bool) bool {
 	f, ok := frozen.(*frozenReader)
 	if !ok || f.txn == nil {
 		return body()
@@ -60,7 +60,7 @@ func (Access) RunTurn(frozen Reader, pair KV, body func() bool) bool {
 // IsStale reports whether a loop's body is running for the key, with a value that the transaction had overwritten,
 // deleted or rolled back before that turn. Call it before each write of the key, with the key's latest value, which is
 // nil if the key does not exist.
-func (Access) IsStale(t *Txn, key, latest []byte) (isStale bool) {
+func (access) IsStale(t *Txn, key, latest []byte) (isStale bool) {
 	t.turns.mu.Lock()
 	defer t.turns.mu.Unlock()
 	for i := range t.turns.list {

@@ -40,7 +40,7 @@ type sortOnDisk string
 func (o sortOnDisk) applyWatch(s *watchSettings) { s.Spills, s.tempDir = true, string(o) }
 
 // SortOnDisk returns an option like [SortOnDisk], with its own lag in place of 30 seconds, and its own logger.
-func (Access) SortOnDisk(dir string, lag time.Duration, logger *slog.Logger) WatchOption {
+func (access) SortOnDisk(dir string, lag time.Duration, logger *slog.Logger) WatchOption {
 	return tunedSort{sortOnDisk(dir), lag, logger}
 }
 

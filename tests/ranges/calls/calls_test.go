@@ -82,7 +82,8 @@ func rangeCalls(files []*ast.File) (names []string) {
 			}
 			owner := pkg
 			if f.Recv != nil {
-				if owner = typeName(pkg, f.Recv.List[0].Type); !ast.IsExported(strings.TrimPrefix(owner, pkg+".")) {
+				owner = typeName(pkg, f.Recv.List[0].Type)
+				if !ast.IsExported(strings.TrimPrefix(owner, pkg+".")) && owner != "app.access" { // which is app.Access
 					continue
 				}
 			}
