@@ -9,7 +9,7 @@ import (
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/txn"
 	"github.com/tikvx/tikvx/ports"
-	"github.com/tikvx/tikvx/tests/smtest"
+	"github.com/tikvx/tikvx/tests/support/smtest"
 )
 
 // A heartbeat sends no request between stop and the cancel event of its machine. Otherwise the commit would not know

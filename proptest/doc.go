@@ -26,7 +26,8 @@
 // against write skew must succeed within a bound, even for a distant client that competes with a writer that never
 // pauses.
 //
-// TestRangeCalls passes the ranges of package tests/ranges, which the scripts use too, to every call that takes one.
+// TestRangeCalls passes the ranges of package tests/support/ranges, which the scripts use too, to every call that takes
+// one.
 //
 // TestPairs runs the plans of package tests/simrun/pairs, which can combine any two options or calls.
 //

@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/tikvx/tikvx/adapters/sim"
-	"github.com/tikvx/tikvx/tests/ranges"
+	"github.com/tikvx/tikvx/tests/support/ranges"
 )
 
 // regionChanges are the faults that only change region boundaries, leaders and peers.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app"
-	rangecalls "github.com/tikvx/tikvx/tests/ranges/calls"
+	rangecalls "github.com/tikvx/tikvx/tests/support/ranges/calls"
 )
 
 // TestRangeCalls passes generated ranges to all calls that take one, while regions split, merge and change their

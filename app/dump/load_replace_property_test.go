@@ -20,7 +20,7 @@ import (
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/internal/dumpfile"
 	"github.com/tikvx/tikvx/ports"
-	"github.com/tikvx/tikvx/tests/ranges"
+	"github.com/tikvx/tikvx/tests/support/ranges"
 )
 
 // smallEntrySize is the raft-entry-max-size of the stores in a replaceCase.

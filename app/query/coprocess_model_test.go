@@ -18,8 +18,8 @@ import (
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
-	"github.com/tikvx/tikvx/tests/ranges"
-	"github.com/tikvx/tikvx/tests/smtest"
+	"github.com/tikvx/tikvx/tests/support/ranges"
+	"github.com/tikvx/tikvx/tests/support/smtest"
 )
 
 // oddKey generates short keys that are prefixes and successors of each other.

@@ -21,7 +21,7 @@ import (
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/app/backup"
-	"github.com/tikvx/tikvx/tests/s3env"
+	"github.com/tikvx/tikvx/tests/support/s3env"
 )
 
 const copyURL = "s3://bucket/meta"

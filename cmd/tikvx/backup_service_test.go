@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx/adapters/sim"
-	"github.com/tikvx/tikvx/tests/s3env"
+	"github.com/tikvx/tikvx/tests/support/s3env"
 )
 
 func TestBackupCopyReportsRetries(t *testing.T) {

@@ -22,7 +22,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/serve"
 	"github.com/tikvx/tikvx/ports/porttest"
-	"github.com/tikvx/tikvx/tests/s3env"
+	"github.com/tikvx/tikvx/tests/support/s3env"
 )
 
 // program is the executable name under which the test binary runs main instead of the tests; see [install].

@@ -9,8 +9,8 @@ import (
 
 	"github.com/tikvx/tikvx/core/admin"
 	"github.com/tikvx/tikvx/ports"
-	"github.com/tikvx/tikvx/tests/coretest"
-	"github.com/tikvx/tikvx/tests/smtest"
+	"github.com/tikvx/tikvx/tests/support/coretest"
+	"github.com/tikvx/tikvx/tests/support/smtest"
 )
 
 // locksOf builds a ScanLock reply from a list of keys. "s*2" is a key with two shared locks.

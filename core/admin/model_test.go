@@ -13,8 +13,8 @@ import (
 	"github.com/tikvx/tikvx/core/admin"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
-	"github.com/tikvx/tikvx/tests/coretest"
-	"github.com/tikvx/tikvx/tests/ranges"
+	"github.com/tikvx/tikvx/tests/support/coretest"
+	"github.com/tikvx/tikvx/tests/support/ranges"
 )
 
 // adminCluster is the fake cluster around an administrative command. Its keys are letters, its regions split and merge

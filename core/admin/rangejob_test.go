@@ -8,8 +8,8 @@ import (
 
 	"github.com/tikvx/tikvx/core/admin"
 	"github.com/tikvx/tikvx/ports"
-	"github.com/tikvx/tikvx/tests/coretest"
-	"github.com/tikvx/tikvx/tests/smtest"
+	"github.com/tikvx/tikvx/tests/support/coretest"
+	"github.com/tikvx/tikvx/tests/support/smtest"
 )
 
 // Each region gets its part of the range, and Rest returns the parts that have not succeeded.

@@ -9,7 +9,7 @@ import (
 	"github.com/tikvx/tikvx/core/admin"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
-	"github.com/tikvx/tikvx/tests/smtest"
+	"github.com/tikvx/tikvx/tests/support/smtest"
 )
 
 // A request is retried while PD does not respond. It finishes with PD's response or with a failure.

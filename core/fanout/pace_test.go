@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/tikvx/tikvx/ports"
-	"github.com/tikvx/tikvx/tests/coretest"
+	"github.com/tikvx/tikvx/tests/support/coretest"
 )
 
 // simulateLoad sends requests to simulated stores and returns the peak number in flight. While at most capacity

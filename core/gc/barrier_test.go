@@ -13,7 +13,7 @@ import (
 	"github.com/tikvx/tikvx/core/gc"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
-	"github.com/tikvx/tikvx/tests/smtest"
+	"github.com/tikvx/tikvx/tests/support/smtest"
 )
 
 // barrierPD is a model of PD with GC barriers and a txn safe point. It executes requests at any time, even after the

@@ -9,7 +9,7 @@ import (
 	"github.com/tikvx/tikvx/core/gc"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
-	"github.com/tikvx/tikvx/tests/smtest"
+	"github.com/tikvx/tikvx/tests/support/smtest"
 )
 
 // A check ends at its deadline while PD is unresponsive, and its failure names the wait for the safe point.

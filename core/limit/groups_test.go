@@ -11,7 +11,7 @@ import (
 	"github.com/tikvx/tikvx/core/limit"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
-	"github.com/tikvx/tikvx/tests/smtest"
+	"github.com/tikvx/tikvx/tests/support/smtest"
 )
 
 // latency is PD's response time.

@@ -7,8 +7,8 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"github.com/tikvx/tikvx/ports"
-	"github.com/tikvx/tikvx/tests/coretest"
-	"github.com/tikvx/tikvx/tests/smtest"
+	"github.com/tikvx/tikvx/tests/support/coretest"
+	"github.com/tikvx/tikvx/tests/support/smtest"
 )
 
 // TestTranscripts plays the scripts in testdata/resolver. The commands "reader" and "writer" create a resolver.

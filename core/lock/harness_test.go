@@ -6,7 +6,7 @@ import (
 
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
-	"github.com/tikvx/tikvx/tests/coretest"
+	"github.com/tikvx/tikvx/tests/support/coretest"
 )
 
 // resolverRoot is a minimal root machine that runs a Resolver. EventStart begins a round for locks.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
-	"github.com/tikvx/tikvx/tests/smtest"
+	"github.com/tikvx/tikvx/tests/support/smtest"
 )
 
 // The test steps through the states, and checks cloning and fingerprints in each.

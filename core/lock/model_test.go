@@ -12,7 +12,7 @@ import (
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/ts"
 	"github.com/tikvx/tikvx/ports"
-	"github.com/tikvx/tikvx/tests/coretest"
+	"github.com/tikvx/tikvx/tests/support/coretest"
 )
 
 // modelTxn is the state of one transaction in a modelServer.

@@ -10,8 +10,8 @@ import (
 	"github.com/tikvx/tikvx/core/fanout"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
-	"github.com/tikvx/tikvx/tests/coretest"
-	"github.com/tikvx/tikvx/tests/smtest"
+	"github.com/tikvx/tikvx/tests/support/coretest"
+	"github.com/tikvx/tikvx/tests/support/smtest"
 )
 
 // scenario is a script that brings a resolver into a state. The resolver then awaits its newest effect.

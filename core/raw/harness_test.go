@@ -7,7 +7,7 @@ import (
 
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
-	"github.com/tikvx/tikvx/tests/coretest"
+	"github.com/tikvx/tikvx/tests/support/coretest"
 )
 
 const deadline = ports.Instant(60 * time.Second)

@@ -8,8 +8,8 @@ import (
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
-	"github.com/tikvx/tikvx/tests/coretest"
-	"github.com/tikvx/tikvx/tests/smtest"
+	"github.com/tikvx/tikvx/tests/support/coretest"
+	"github.com/tikvx/tikvx/tests/support/smtest"
 )
 
 // A read at MaxTimestamp resolves shared locks, and does not record them as the first lock that it waits for.

@@ -9,7 +9,7 @@ import (
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
-	"github.com/tikvx/tikvx/tests/coretest"
+	"github.com/tikvx/tikvx/tests/support/coretest"
 )
 
 // ms returns the timestamp with the given physical part in milliseconds.

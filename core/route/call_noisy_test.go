@@ -11,8 +11,8 @@ import (
 	"github.com/tikvx/tikvx/core/limit"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
-	"github.com/tikvx/tikvx/tests/coretest"
-	"github.com/tikvx/tikvx/tests/smtest"
+	"github.com/tikvx/tikvx/tests/support/coretest"
+	"github.com/tikvx/tikvx/tests/support/smtest"
 )
 
 // startGroupRead starts a read of a resource group. The given stores blame the group "noisy". Store 1 has the leader,

@@ -9,7 +9,7 @@ import (
 
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
-	"github.com/tikvx/tikvx/tests/smtest"
+	"github.com/tikvx/tikvx/tests/support/smtest"
 )
 
 // A timeout or cancellation that arrives on time is reported to the caches. If it arrives late because the process was

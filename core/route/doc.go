@@ -25,6 +25,6 @@
 // unresponsive PD does no harm.
 //
 // Guarantee: once PD or a responsive voter reports a healthy leader, at most three consecutive calls are not served, or
-// calls fail for at most two seconds, whatever their deadlines are (tests/client:
+// calls fail for at most two seconds, whatever their deadlines are (tests/scenarios:
 // TestCallsWithAnyDeadlineRecoverFromALeaderFailure).
 package route

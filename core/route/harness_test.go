@@ -11,8 +11,8 @@ import (
 	"github.com/tikvx/tikvx/core/limit"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
-	"github.com/tikvx/tikvx/tests/coretest"
-	"github.com/tikvx/tikvx/tests/smtest"
+	"github.com/tikvx/tikvx/tests/support/coretest"
+	"github.com/tikvx/tikvx/tests/support/smtest"
 )
 
 // parent is a minimal machine that owns a call. It sends a get whenever the call is Ready, and emits its result when

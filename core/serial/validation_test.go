@@ -13,8 +13,8 @@ import (
 	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
-	"github.com/tikvx/tikvx/tests/coretest"
-	"github.com/tikvx/tikvx/tests/smtest"
+	"github.com/tikvx/tikvx/tests/support/coretest"
+	"github.com/tikvx/tikvx/tests/support/smtest"
 )
 
 var testSpec = Spec{StartTS: coretest.MS(10), TS: coretest.MS(20), Deadline: ports.Never}

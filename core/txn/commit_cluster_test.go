@@ -13,7 +13,7 @@ import (
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/ts"
 	"github.com/tikvx/tikvx/ports"
-	"github.com/tikvx/tikvx/tests/coretest"
+	"github.com/tikvx/tikvx/tests/support/coretest"
 )
 
 // commitCluster is the fake cluster around a commit. It checks the commit's requests, and plays the other clients.

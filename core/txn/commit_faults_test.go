@@ -13,7 +13,7 @@ import (
 	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
-	"github.com/tikvx/tikvx/tests/coretest"
+	"github.com/tikvx/tikvx/tests/support/coretest"
 )
 
 // This test runs commits against a cluster that randomly drops, delays and rejects requests. Once all requests have

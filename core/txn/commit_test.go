@@ -12,8 +12,8 @@ import (
 	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
-	"github.com/tikvx/tikvx/tests/coretest"
-	"github.com/tikvx/tikvx/tests/smtest"
+	"github.com/tikvx/tikvx/tests/support/coretest"
+	"github.com/tikvx/tikvx/tests/support/smtest"
 )
 
 // TestCommitTranscripts runs the scripts in testdata/commit. Each gives a transaction's writes and the events of its

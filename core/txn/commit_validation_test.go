@@ -8,7 +8,7 @@ import (
 	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/core/serial"
 	"github.com/tikvx/tikvx/ports"
-	"github.com/tikvx/tikvx/tests/smtest"
+	"github.com/tikvx/tikvx/tests/support/smtest"
 )
 
 // validatingScript leads a commit into the validation of a key and a range.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/ports"
-	"github.com/tikvx/tikvx/tests/coretest"
-	"github.com/tikvx/tikvx/tests/smtest"
+	"github.com/tikvx/tikvx/tests/support/coretest"
+	"github.com/tikvx/tikvx/tests/support/smtest"
 )
 
 func factEvent(value any) ports.Event {

@@ -13,7 +13,7 @@ import (
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/ts"
 	"github.com/tikvx/tikvx/ports"
-	"github.com/tikvx/tikvx/tests/smtest"
+	"github.com/tikvx/tikvx/tests/support/smtest"
 )
 
 // start is the timestamp after which the tests watch, and current is the timestamp that PD returns.

@@ -10,7 +10,7 @@ import (
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
-	"github.com/tikvx/tikvx/tests/smtest"
+	"github.com/tikvx/tikvx/tests/support/smtest"
 )
 
 func TestThroughIsTheLowestResolvedTimestamp(t *testing.T) {

@@ -214,7 +214,7 @@ func TestUnshared(t *testing.T) {
 	for file, imported := range map[string]string{
 		"app/a.go": "alone", "app/lease/a.go": "alone", "internal/alone/a_test.go": "alone",
 		"app/b.go": "shared", "cmd/tikvx/b.go": "shared",
-		"app/c.go": "tested", "tests/client/c_test.go": "tested",
+		"app/c.go": "tested", "tests/scenarios/c_test.go": "tested",
 		"internal/shared/d.go": "helper",
 		"e.go":                 "root",
 	} {

@@ -18,7 +18,7 @@ const (
 	source      = "tests/dropin/program"
 	newerModule = "tests/peer"
 	// workload is a module that newerModule requires through a relative path. The program does not use it.
-	workload = tikvx + "/tests/workload"
+	workload = tikvx + "/tests/support/workload"
 )
 
 // taggedGeneration names the generation of client-go's last tag.

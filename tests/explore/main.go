@@ -1,5 +1,5 @@
 // Command explore runs the model checker on the configurations of adapters/sim/explore, and compares the numbers of
-// states with that package's testdata/states.tsv. It then does the same for tests/watchmodel. QUICK=1 skips the
+// states with that package's testdata/states.tsv. It then does the same for tests/support/watchmodel. QUICK=1 skips the
 // large configurations. A violation, or a count that package statecount rejects, fails the run, but does not end it.
 package main
 
@@ -58,7 +58,8 @@ func run(o options) error {
 	}
 	configs = slices.DeleteFunc(configs, func(c explore.Config) bool { return !strings.Contains(c.Name, o.only) })
 	results := search(configs, table)
-	// The rate is per second of CPU time, so machine load does not affect it. It does not include tests/watchmodel.
+	// The rate is per second of CPU time, so machine load does not affect it. It does not include
+	// tests/support/watchmodel.
 	seconds := max(processor.Time(), 1).Seconds()
 	watches, err := searchWatches(o)
 	if err = errors.Join(report(configs, results), table.err, findAnomalies(o.only), err); err != nil {

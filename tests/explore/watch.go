@@ -6,11 +6,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tikvx/tikvx/tests/watchmodel"
+	"github.com/tikvx/tikvx/tests/support/watchmodel"
 )
 
 // watchTable is the file with the expected number of states for each configuration of package watchmodel.
-const watchTable = "tests/watchmodel/testdata/states.tsv"
+const watchTable = "tests/support/watchmodel/testdata/states.tsv"
 
 // quickWatchStates is the largest number of states of a watchmodel configuration that QUICK=1 searches.
 const quickWatchStates = 40_000

@@ -29,8 +29,8 @@
 //
 // # Tested clients
 //
-// "make clients" installs these clients, and runs the programs in tests/clients with and without faults. It skips a
-// language whose tools are missing, unless REQUIRE_CLIENTS=1 is set.
+// "make clients" installs these clients, and runs the programs in tests/otherclients with and without faults. It skips
+// a language whose tools are missing, unless REQUIRE_CLIENTS=1 is set.
 //
 //   - client-go v2.0.8-0.20260803075849-c3b50791b9fb: raw keys with TTL and compare-and-swap; optimistic, pessimistic
 //     and pipelined transactions, async commit, 1PC; follower and stale reads; splits; GC.

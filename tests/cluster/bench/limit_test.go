@@ -10,7 +10,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/serve"
 	"github.com/tikvx/tikvx/ports"
 	"github.com/tikvx/tikvx/tests/cluster/rig"
-	"github.com/tikvx/tikvx/tests/workload/measure"
+	"github.com/tikvx/tikvx/tests/support/workload/measure"
 )
 
 // TestLimitFollowsRegions checks that the minimal loop keeps working on a simulated cluster while regions split and

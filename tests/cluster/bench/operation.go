@@ -21,7 +21,7 @@ const (
 
 func (c callers) String() string { return [...]string{"workers", "requests", "service"}[c] }
 
-// command returns the command of tests/workload/measure that measures with these callers.
+// command returns the command of tests/support/workload/measure that measures with these callers.
 func (c callers) command() string {
 	if c == workers {
 		return "run"

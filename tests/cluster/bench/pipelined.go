@@ -6,7 +6,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/tikvx/tikvx/tests/workload/measure"
+	"github.com/tikvx/tikvx/tests/support/workload/measure"
 )
 
 // pipelined names the benchmark of one pipelined transaction, from its beginning until its commit returns.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tikvx/tikvx/tests/workload/measure"
+	"github.com/tikvx/tikvx/tests/support/workload/measure"
 )
 
 // median returns the median of one metric over all rounds.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/app/query"
-	"github.com/tikvx/tikvx/tests/workload/measure"
+	"github.com/tikvx/tikvx/tests/support/workload/measure"
 )
 
 const tableRows = measure.TableRegions * measure.RegionRows

@@ -1,4 +1,4 @@
-// Command ours measures tikvx for tests/cluster/bench. It speaks the protocol of tests/workload/measure.
+// Command ours measures tikvx for tests/cluster/bench. It speaks the protocol of tests/support/workload/measure.
 package main
 
 import (
@@ -13,7 +13,7 @@ import (
 
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/adapters/prometheus"
-	"github.com/tikvx/tikvx/tests/workload/measure"
+	"github.com/tikvx/tikvx/tests/support/workload/measure"
 )
 
 func main() {

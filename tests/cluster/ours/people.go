@@ -11,7 +11,7 @@ import (
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/app/table"
 	"github.com/tikvx/tikvx/app/tuple"
-	"github.com/tikvx/tikvx/tests/workload/measure"
+	"github.com/tikvx/tikvx/tests/support/workload/measure"
 )
 
 const cities, pageSize = 100, 20

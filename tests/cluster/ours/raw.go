@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/tikvx/tikvx"
-	"github.com/tikvx/tikvx/tests/workload/measure"
+	"github.com/tikvx/tikvx/tests/support/workload/measure"
 )
 
 // rawProgram returns the operations on raw keys.

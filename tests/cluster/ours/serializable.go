@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 
 	"github.com/tikvx/tikvx"
-	"github.com/tikvx/tikvx/tests/workload/measure"
+	"github.com/tikvx/tikvx/tests/support/workload/measure"
 )
 
 // readAndPutOperation returns an operation whose transaction reads four keys, one after the other, and writes a fifth.

@@ -14,7 +14,7 @@ import (
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/tests/cluster/rig"
 	"github.com/tikvx/tikvx/tests/cluster/suite"
-	"github.com/tikvx/tikvx/tests/workload/bank"
+	"github.com/tikvx/tikvx/tests/support/workload/bank"
 )
 
 // workers is the number of concurrent bank workers, the same as in the client-go baseline.

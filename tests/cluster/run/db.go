@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/tikvx/tikvx"
-	"github.com/tikvx/tikvx/tests/workload/bank"
+	"github.com/tikvx/tikvx/tests/support/workload/bank"
 )
 
 // db implements [bank.DB] with a tikvx client.

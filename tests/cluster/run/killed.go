@@ -9,7 +9,7 @@ import (
 
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/tests/cluster/rig"
-	"github.com/tikvx/tikvx/tests/workload/bank"
+	"github.com/tikvx/tikvx/tests/support/workload/bank"
 )
 
 // resolvedWithin is the time in which a killed process's locks must be resolved. client-go's pessimistic locks have a

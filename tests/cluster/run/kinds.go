@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx"
-	"github.com/tikvx/tikvx/tests/workload/bank"
+	"github.com/tikvx/tikvx/tests/support/workload/bank"
 )
 
 // runKinds runs three more workloads concurrently on the bank's accounts: one with two-phase commit, one with

@@ -12,7 +12,7 @@ import (
 
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/tests/cluster/rig"
-	"github.com/tikvx/tikvx/tests/workload/lone"
+	"github.com/tikvx/tikvx/tests/support/workload/lone"
 )
 
 // loneTimeouts are the call timeouts to test with a single caller. servedWithin is the time in which the caller must

@@ -21,7 +21,7 @@ import (
 
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/tests/cluster/rig"
-	"github.com/tikvx/tikvx/tests/s3env"
+	"github.com/tikvx/tikvx/tests/support/s3env"
 )
 
 const (

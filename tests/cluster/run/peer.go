@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/tests/cluster/rig"
-	"github.com/tikvx/tikvx/tests/workload/bank"
+	"github.com/tikvx/tikvx/tests/support/workload/bank"
 )
 
 // buildPeer builds a client-go program of tests/peer and returns its path.

@@ -13,7 +13,7 @@ import (
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/app/query"
 	"github.com/tikvx/tikvx/tests/cluster/rig"
-	"github.com/tikvx/tikvx/tests/ranges/calls"
+	"github.com/tikvx/tikvx/tests/support/ranges/calls"
 )
 
 // rangeCallTimeout limits one call with its checks. The first DestroyRange includes a GC round.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx"
-	"github.com/tikvx/tikvx/tests/workload/bank"
+	"github.com/tikvx/tikvx/tests/support/workload/bank"
 )
 
 // result accumulates the results of all steps.

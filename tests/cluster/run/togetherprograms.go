@@ -16,7 +16,7 @@ import (
 
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/app/lease"
-	"github.com/tikvx/tikvx/tests/workload/bank"
+	"github.com/tikvx/tikvx/tests/support/workload/bank"
 )
 
 // startMetered starts a Go program for a [resourceMeter]. It appends the program's output and its log to files. The

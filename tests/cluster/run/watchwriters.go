@@ -16,7 +16,7 @@ import (
 
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/ports"
-	"github.com/tikvx/tikvx/tests/workload/bank"
+	"github.com/tikvx/tikvx/tests/support/workload/bank"
 )
 
 // The watched bank has busyAccounts accounts for its steady writers, and then two for each of two dying writers.

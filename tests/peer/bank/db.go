@@ -12,7 +12,7 @@ import (
 	"github.com/tikv/client-go/v2/txnkv"
 	"github.com/tikv/client-go/v2/txnkv/transaction"
 
-	"github.com/tikvx/tikvx/tests/workload/bank"
+	"github.com/tikvx/tikvx/tests/support/workload/bank"
 )
 
 // db implements [bank.DB] with client-go.

@@ -18,7 +18,7 @@ import (
 	"github.com/tikv/client-go/v2/txnkv"
 	"go.uber.org/zap"
 
-	"github.com/tikvx/tikvx/tests/workload/bank"
+	"github.com/tikvx/tikvx/tests/support/workload/bank"
 )
 
 func main() {

@@ -14,7 +14,7 @@ import (
 	"github.com/tikv/client-go/v2/txnkv"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tikvx/tikvx/tests/workload/measure"
+	"github.com/tikvx/tikvx/tests/support/workload/measure"
 )
 
 // maxBackoff is the time in milliseconds that client-go may spend in the backoff of one request.

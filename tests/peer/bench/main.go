@@ -1,4 +1,4 @@
-// Command bench measures client-go for tests/cluster/bench. It speaks the protocol of tests/workload/measure.
+// Command bench measures client-go for tests/cluster/bench. It speaks the protocol of tests/support/workload/measure.
 package main
 
 import (
@@ -22,7 +22,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc/grpclog"
 
-	"github.com/tikvx/tikvx/tests/workload/measure"
+	"github.com/tikvx/tikvx/tests/support/workload/measure"
 )
 
 func main() {

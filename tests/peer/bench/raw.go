@@ -7,7 +7,7 @@ import (
 
 	"github.com/tikv/client-go/v2/rawkv"
 
-	"github.com/tikvx/tikvx/tests/workload/measure"
+	"github.com/tikvx/tikvx/tests/support/workload/measure"
 )
 
 // rawProgram returns the operations on raw keys.

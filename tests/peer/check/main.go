@@ -1,4 +1,5 @@
-// Command check checks client-go's results from tikvx serve. Package tests/clients describes its arguments and output.
+// Command check checks client-go's results from tikvx serve. Package tests/otherclients describes its arguments and
+// output.
 package main
 
 import (

@@ -1,5 +1,5 @@
 // Command limit measures the maximum throughput of a BatchCommands stream, using a minimal loop without client logic.
-// It is the upper bound in tests/cluster/bench and speaks the protocol of tests/workload/measure.
+// It is the upper bound in tests/cluster/bench and speaks the protocol of tests/support/workload/measure.
 package main
 
 import (
@@ -13,7 +13,7 @@ import (
 	pd "github.com/tikv/pd/client"
 	"go.uber.org/zap"
 
-	"github.com/tikvx/tikvx/tests/workload/measure"
+	"github.com/tikvx/tikvx/tests/support/workload/measure"
 )
 
 func main() {

@@ -15,7 +15,7 @@ import (
 	"github.com/tikv/client-go/v2/txnkv"
 	"go.uber.org/zap"
 
-	"github.com/tikvx/tikvx/tests/workload/lone"
+	"github.com/tikvx/tikvx/tests/support/workload/lone"
 )
 
 func main() {

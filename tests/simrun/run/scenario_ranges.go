@@ -10,7 +10,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/embed"
 	"github.com/tikvx/tikvx/app"
-	"github.com/tikvx/tikvx/tests/ranges/calls"
+	"github.com/tikvx/tikvx/tests/support/ranges/calls"
 )
 
 // Parameters of the ranges scenario, which passes generated ranges to the calls that take one.

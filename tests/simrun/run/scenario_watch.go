@@ -15,7 +15,7 @@ import (
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/core/ts"
 	"github.com/tikvx/tikvx/ports"
-	"github.com/tikvx/tikvx/tests/ranges"
+	"github.com/tikvx/tikvx/tests/support/ranges"
 )
 
 // Parameters of the watch scenario, in which watchers follow ranges while transactions of every kind write them.

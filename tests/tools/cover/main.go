@@ -36,7 +36,7 @@ func run(path string, minTotal, minCore float64, quick bool) error {
 	total, core := p.sum(anyPackage), p.sum(inCore)
 	scope := ""
 	if quick {
-		scope = " (quick: only the library's tests and tests/client)"
+		scope = " (quick: only the library's tests and tests/scenarios)"
 	}
 	fmt.Printf("cover: total %.1f%% core %.1f%%%s\n", total.percent(), core.percent(), scope)
 	if total.percent() >= minTotal && core.percent() >= minCore {

@@ -21,7 +21,7 @@ var (
 	// sourcePatterns match the Go files that documentation pages may quote.
 	sourcePatterns = []string{
 		"example*_test.go", "app/example*_test.go", "adapters/*/example_test.go", "adapters/sim/*/example*_test.go",
-		"examples/*/*.go", "tests/client/*_test.go", "app/*/example*_test.go", "clientgo/example_test.go",
+		"examples/*/*.go", "tests/scenarios/*_test.go", "app/*/example*_test.go", "clientgo/example_test.go",
 	}
 	goBlock = regexp.MustCompile("(?s)```go\n(.*?)```")
 	// notRunMarker matches the comment that excludes a block from the tests in cmd/tikvx/pages_test.go.

@@ -24,7 +24,7 @@ import (
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 	"github.com/stretchr/testify/require"
 
-	"github.com/tikvx/tikvx/tests/s3env"
+	"github.com/tikvx/tikvx/tests/support/s3env"
 )
 
 // interceptor may answer a request in place of the service, which is next.
