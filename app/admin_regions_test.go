@@ -29,7 +29,7 @@ func TestBucketsIgnoreBoundsOutsideTheRegion(t *testing.T) {
 		var b *ports.Buckets
 		if x.bounds != "" {
 			b = &ports.Buckets{}
-			for _, k := range strings.Fields(strings.ReplaceAll(x.bounds, "_", `""`)) {
+			for k := range strings.FieldsSeq(strings.ReplaceAll(x.bounds, "_", `""`)) {
 				b.Keys = append(b.Keys, []byte(strings.Trim(k, `"`)))
 			}
 		}

@@ -90,8 +90,7 @@ func (s *codeSearch) Error() string { return s.code.Error() }
 
 // withRuns sets [Error].Runs in the final error of a loop that has run a function several times.
 func withRuns(err error, runs int) error {
-	var e *Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*Error](err); ok {
 		e.Runs = runs
 	}
 	return err

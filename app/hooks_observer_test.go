@@ -202,13 +202,11 @@ func TestCloseWorksAfterPanicOrGoexit(t *testing.T) {
 				db := newCluster(t).open(t)
 				put(t, db, "k=1")
 				var exited sync.WaitGroup
-				exited.Add(1)
-				go func() {
-					defer exited.Done()
+				exited.Go(func() {
 					defer func() { _ = recover() }()
 					way(db)
 					t.Error("expected a panic or Goexit")
-				}()
+				})
 				exited.Wait()
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()

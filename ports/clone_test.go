@@ -13,8 +13,8 @@ import (
 func fill(v reflect.Value, depth int) {
 	switch v.Kind() {
 	case reflect.Struct:
-		for i := range v.NumField() {
-			fill(v.Field(i), depth)
+		for _, field := range v.Fields() {
+			fill(field, depth)
 		}
 	case reflect.Slice:
 		if depth > 0 {
@@ -34,8 +34,8 @@ func fill(v reflect.Value, depth int) {
 func wipe(v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Struct:
-		for i := range v.NumField() {
-			wipe(v.Field(i))
+		for _, field := range v.Fields() {
+			wipe(field)
 		}
 	case reflect.Slice:
 		for i := range v.Len() {

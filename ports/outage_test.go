@@ -24,7 +24,7 @@ func repliesWith(text string) []ports.Reply {
 		&ports.RawGetKeyTTLReply{Text: text}, &ports.RawChecksumReply{Text: text}, &ports.RawBatchGetReply{Pairs: pairs},
 		&ports.RawScanReply{Pairs: pairs}, &ports.RawBatchScanReply{Pairs: pairs}, &ports.RangeReply{Text: text},
 		&ports.MvccGetByKeyReply{Text: text}, &ports.MvccGetByStartTSReply{Text: text},
-		&ports.CoprocessorReply{CoprocessorResult: ports.CoprocessorResult{Text: text}},
+		&ports.CoprocessorReply{Text: text},
 	}
 }
 
@@ -79,7 +79,7 @@ func TestOtherMessagesAreNotRegionErrors(t *testing.T) {
 	}
 	require.Nil(t, ports.FaultOf(&ports.RawCoprocessorReply{Text: "timeout after 1s"}), "the plug-in has run")
 	fault := &ports.RegionFault{Kind: ports.FaultNotLeader}
-	require.Same(t, fault, ports.FaultOf(&ports.GetReply{ReplyHeader: ports.ReplyHeader{Fault: fault}}))
+	require.Same(t, fault, ports.FaultOf(&ports.GetReply{Fault: fault}))
 }
 
 // The tests above see a new command only if repliesWith lists its reply.

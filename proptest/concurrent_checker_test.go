@@ -22,10 +22,8 @@ func (r *run) check() []string {
 // checkTxn checks a transaction's calls, its outcome and its committed writes.
 func (r *run) checkTxn(begin *event) []string {
 	o := txnChecker{
-		callerView: callerView{
-			writes: map[string]intent{}, locks: map[string]heldLock{}, seen: map[string]ports.Timestamp{},
-			staleAt: ports.MaxTimestamp,
-		},
+		writes: map[string]intent{}, locks: map[string]heldLock{}, seen: map[string]ports.Timestamp{},
+		staleAt: ports.MaxTimestamp,
 		history: r.history, begin: begin, readTS: begin.txn, maybeLocked: map[string]bool{}, usedKeys: map[string]bool{},
 		lastRecord:     r.lastRecord,
 		primaryBlocked: r.traffic.primaries.RolledBack(begin.txn),

@@ -209,7 +209,7 @@ func (o *txnChecker) read(e *event) {
 			if version, value := o.history.version(k, to); written && !w.deleted {
 				o.write(k, write{deleted: true})
 			} else if !written && value != "" {
-				o.writes[k] = intent{write: write{deleted: true}, basis: version}
+				o.writes[k] = intent{deleted: true, basis: version}
 			} else if !written {
 				o.recordRead(k, "")
 			}

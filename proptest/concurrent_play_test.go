@@ -193,8 +193,8 @@ func (r *run) runOperator(task *sim.Task, a *action) {
 func (r *run) queryOutcome(verb string, id app.TxnID, ask func(context.Context, app.TxnID) (app.Commit, error)) {
 	ctx, cancel := embed.Context(r.w, defaultTimeout)
 	defer cancel()
-	e := event{txn: id.StartTS, began: r.w.Now()}
-	e.step = step{who: "operator", verb: verb, args: []string{r.names[id.StartTS], string(id.Primary)}}
+	e := event{txn: id.StartTS, began: r.w.Now(),
+		step: step{who: "operator", verb: verb, args: []string{r.names[id.StartTS], string(id.Primary)}}}
 	e.commit, e.err = ask(ctx, id)
 	overwriteBuffers(id.Primary)
 	r.record(&e)
@@ -202,8 +202,7 @@ func (r *run) queryOutcome(verb string, id app.TxnID, ask func(context.Context, 
 
 // record adds an event to the history, and overwrites the keys in the event's error.
 func (r *run) record(e *event) {
-	var failure *app.Error
-	if errors.As(e.err, &failure) {
+	if failure, ok := errors.AsType[*app.Error](e.err); ok {
 		overwriteBuffers(failure.Key)
 		for _, w := range failure.WaitChain {
 			overwriteBuffers(w.Key)
@@ -386,7 +385,7 @@ func (c *caller) call(ctx context.Context, a *action, e *event) (err error) {
 func (c *caller) statement(ctx context.Context, a *action) error {
 	skip := "again"
 	return c.tx.Statement(ctx, func(context.Context) error {
-		c.report(&event{step: step{verb: "run"}, began: c.w.Now()})
+		c.report(&event{verb: "run", began: c.w.Now()})
 		err := c.perform(a.body, skip)
 		if skip = "first"; err == nil && a.has("fail") {
 			return errGivenUp

@@ -97,7 +97,7 @@ func (s *setup) parse(words []word) error {
 
 func parseFaults(list string) (sim.FaultSet, error) {
 	var set sim.FaultSet
-	for _, name := range strings.Split(list, ",") {
+	for name := range strings.SplitSeq(list, ",") {
 		before := set
 		for f := range sim.Fault(sim.NumFaults) {
 			if f.String() == name {

@@ -133,7 +133,7 @@ func (s *feedStore) handle(_ any, stream rpc.ServerStream) error {
 func (r *fixture) register(to ports.Endpoint, region ports.RegionID, size int) ports.Feed {
 	feed := r.network.OpenFeed(to)
 	feed.Register(&ports.FeedRegistration{
-		FeedID: ports.FeedID{Request: 1, Region: region}, Checkpoint: ports.Timestamp(size),
+		Request: 1, Region: region, Checkpoint: ports.Timestamp(size),
 	})
 	return feed
 }

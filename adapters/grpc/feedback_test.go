@@ -4,7 +4,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pingcap/kvproto/pkg/kvrpcpb"
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx/internal/wire"
@@ -27,7 +26,7 @@ func TestLastingScoreIsRepeated(t *testing.T) {
 
 func feedbackOf(sequence uint64, score int32, noisy *ports.NoisyGroups) *wire.HealthFeedback {
 	return &wire.HealthFeedback{
-		HealthFeedback: kvrpcpb.HealthFeedback{StoreId: 1, FeedbackSeqNo: sequence, SlowScore: score}, Noisy: noisy,
+		StoreId: 1, FeedbackSeqNo: sequence, SlowScore: score, Noisy: noisy,
 	}
 }
 

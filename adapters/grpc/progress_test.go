@@ -80,7 +80,7 @@ func TestFirstGRPCStreamIsTheBatchStream(t *testing.T) {
 			if err := stream.RecvMsg(&in); err != nil {
 				return nil
 			}
-			if err := stream.SendMsg(&outgoing{data: ptr(in.buffer.ReadOnlyData()), pool: new(framePool)}); err != nil {
+			if err := stream.SendMsg(&outgoing{data: new(in.buffer.ReadOnlyData()), pool: new(framePool)}); err != nil {
 				return err
 			}
 		}
@@ -117,4 +117,5 @@ func TestFirstGRPCStreamIsTheBatchStream(t *testing.T) {
 	require.Greater(t, p.Load(), counted)
 }
 
-func ptr(b []byte) *[]byte { return &b }
+//go:fix inline
+func ptr(b []byte) *[]byte { return new(b) }

@@ -89,7 +89,7 @@ func TestStreamContract(t *testing.T) {
 	porttest.Streamer(t, synctest.Test, func(t *testing.T) *porttest.StreamRig {
 		s, r := newStreamStore(t)
 		return &porttest.StreamRig{
-			Host: porttest.Host{Clock: r.clock}, Network: r.network,
+			Clock: r.clock, Network: r.network,
 			Endpoint: s.to, Nowhere: ports.Endpoint{Store: 2, Address: "nowhere:1"},
 			Echo: "/test.Test/Echo", Spell: "/test.Test/Spell", Slow: "/test.Test/Slow", Fail: "/test.Test/Fail",
 			Hang: func() { s.hung.Store(true) }, Crash: s.server.Stop, Close: r.network.Close,

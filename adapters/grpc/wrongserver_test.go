@@ -83,7 +83,7 @@ func TestDenialsEndAFeedOnlyIfTheRightStoreCannotSendThem(t *testing.T) {
 						time.Sleep(c.gap)
 					}
 					for _, region := range regions {
-						feed.Register(&ports.FeedRegistration{FeedID: ports.FeedID{Request: uint64(i), Region: region}})
+						feed.Register(&ports.FeedRegistration{Request: uint64(i), Region: region})
 						require.NotEqual(t, ports.EventLost, last.Kind, "the feed has ended early")
 						last = nextOf(feed)
 					}

@@ -106,8 +106,8 @@ func startPD(t testing.TB, listener net.Listener, address string, options ...grp
 func testRegions() []ports.Region {
 	region := func(id uint64, start, end string) ports.Region {
 		return ports.Region{
-			RegionVersion: ports.RegionVersion{ID: ports.RegionID(id), Epoch: ports.Epoch{ConfVer: 2, Version: id}},
-			Range:         ports.KeyRange{Start: []byte(start), End: []byte(end)},
+			ID: ports.RegionID(id), Epoch: ports.Epoch{ConfVer: 2, Version: id},
+			Range: ports.KeyRange{Start: []byte(start), End: []byte(end)},
 			Peers: []ports.Peer{
 				{ID: ports.PeerID(id + 1), Store: 1}, {ID: ports.PeerID(id + 2), Store: 2, Role: ports.RoleLearner},
 			},

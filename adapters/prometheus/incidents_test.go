@@ -388,7 +388,7 @@ func TestBucketsKeepTheirBounds(t *testing.T) {
 	withService(t, func(s *service) {
 		s.read(1)
 		values := gather(s.T, s.registry)
-		for _, le := range strings.Fields("0.00025 0.001 0.004 0.016 0.064 0.256 1.024 4.096 16.384 65.536") {
+		for le := range strings.FieldsSeq("0.00025 0.001 0.004 0.016 0.064 0.256 1.024 4.096 16.384 65.536") {
 			require.Contains(s, values, "tikvx_call_duration_seconds call=get result=ok le="+le)
 			require.Contains(s, values, "tikvx_request_duration_seconds command=Get le="+le)
 			require.Contains(s, values, "tikvx_store_request_duration_seconds store=1 le="+le)

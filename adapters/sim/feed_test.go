@@ -100,7 +100,7 @@ func (f *feedTest) Post(ev ports.Event) {
 // register registers the whole first region.
 func (f *feedTest) register(request uint64) {
 	r := f.Regions()[0]
-	f.feed.Register(&ports.FeedRegistration{FeedID: ports.FeedID{Request: request, Region: r.ID}, Epoch: r.Epoch})
+	f.feed.Register(&ports.FeedRegistration{Request: request, Region: r.ID, Epoch: r.Epoch})
 }
 
 // after runs the world for d, and returns the new events.
@@ -256,7 +256,7 @@ func TestShortRawKeyInAWatchedRegionIsAViolation(t *testing.T) {
 func (f *feedTest) registerRange(request uint64, start, end string) {
 	r := f.Regions()[0]
 	f.feed.Register(&ports.FeedRegistration{
-		FeedID: ports.FeedID{Request: request, Region: r.ID}, Epoch: r.Epoch,
+		Request: request, Region: r.ID, Epoch: r.Epoch,
 		Range: ports.KeyRange{Start: mvcc.AppendEncoded(nil, []byte(start)), End: mvcc.AppendEncoded(nil, []byte(end))},
 	})
 }

@@ -21,7 +21,7 @@ func TestNetwork(t *testing.T) {
 		last := &lastRequest{}
 		w.Watch(last)
 		return &porttest.NetworkRig{
-			Host: porttest.Host{Clock: c, Step: w.Step}, Network: c,
+			Clock: c, Step: w.Step, Network: c,
 			Endpoint: endpoint(w, leader.Store), Nowhere: ports.Endpoint{Store: 9, Address: "nowhere:1"},
 			Header: ports.Header{Region: r.RegionVersion, Peer: leader},
 			Hang:   func() { w.Hang(leader.Store) }, Continue: func() { w.Resume(leader.Store) },
@@ -48,7 +48,7 @@ func TestOracle(t *testing.T) {
 	porttest.Oracle(t, func(t *testing.T) *porttest.OracleRig {
 		w, c := oneClient(t, sim.Config{})
 		return &porttest.OracleRig{
-			Host: porttest.Host{Clock: c, Step: w.Step}, Oracle: c,
+			Clock: c, Step: w.Step, Oracle: c,
 			Silence: func() { w.SilencePD(ports.Forever) }, Continue: w.ResumePD, Close: c.Close,
 		}
 	})
@@ -60,7 +60,7 @@ func TestPlacement(t *testing.T) {
 		t.Cleanup(w.Close)
 		c := w.Client("client")
 		return &porttest.PlacementRig{
-			Host: porttest.Host{Clock: c, Step: w.Step}, Placement: c, Stores: w.Stores(),
+			Clock: c, Step: w.Step, Placement: c, Stores: w.Stores(),
 			Regions: w.Regions(), Buckets: buckets,
 			Silence: func() { w.SilencePD(ports.Forever) }, Continue: w.ResumePD, Close: c.Close,
 		}
@@ -71,7 +71,7 @@ func TestSafePoints(t *testing.T) {
 	porttest.SafePoints(t, func(t *testing.T) *porttest.SafePointRig {
 		w, c := oneClient(t, sim.Config{})
 		return &porttest.SafePointRig{
-			Host: porttest.Host{Clock: c, Step: w.Step}, Source: c,
+			Clock: c, Step: w.Step, Source: c,
 			Advance: func(to ports.Timestamp) {
 				c.Administer(&ports.AdminRequest{
 					Kind: ports.AdminAdvanceTxnSafePoint, Keyspace: ports.NullKeyspace, TS: to,
@@ -102,7 +102,7 @@ func TestWallNetwork(t *testing.T) {
 		t.Cleanup(wall.Close)
 		c := wall.Client("client")
 		return &porttest.NetworkRig{
-			Host: porttest.Host{Clock: c}, Network: c,
+			Clock: c, Network: c,
 			Endpoint: to, Nowhere: ports.Endpoint{Store: 9, Address: "nowhere:1"},
 			Header:   ports.Header{Region: r.RegionVersion, Peer: leader},
 			Hang:     func() { wall.Do(func(w *sim.World) { w.Hang(leader.Store) }) },
@@ -123,7 +123,7 @@ func TestWallOracleAndTimers(t *testing.T) {
 	porttest.Oracle(t, func(t *testing.T) *porttest.OracleRig {
 		wall, c := open(t)
 		return &porttest.OracleRig{
-			Host: porttest.Host{Clock: c}, Oracle: c, Close: c.Close,
+			Clock: c, Oracle: c, Close: c.Close,
 			Silence:  func() { wall.Do(func(w *sim.World) { w.SilencePD(ports.Forever) }) },
 			Continue: func() { wall.Do(func(w *sim.World) { w.ResumePD() }) },
 		}
@@ -142,7 +142,7 @@ func TestWallPlacement(t *testing.T) {
 		t.Cleanup(wall.Close)
 		c := wall.Client("client")
 		return &porttest.PlacementRig{
-			Host: porttest.Host{Clock: c}, Placement: c, Regions: regions, Buckets: buckets, Stores: stores,
+			Clock: c, Placement: c, Regions: regions, Buckets: buckets, Stores: stores,
 			Close:    c.Close,
 			Silence:  func() { wall.Do(func(w *sim.World) { w.SilencePD(ports.Forever) }) },
 			Continue: func() { wall.Do(func(w *sim.World) { w.ResumePD() }) },
@@ -192,7 +192,7 @@ func TestAdmin(t *testing.T) {
 		w.SetResourceGroup(quota)
 		return &porttest.AdminRig{
 			Group: quota,
-			Host:  porttest.Host{Clock: c, Step: w.Step}, Admin: c, Own: spaces[0], Shared: spaces[1], Regions: regionIDs(w),
+			Clock: c, Step: w.Step, Admin: c, Own: spaces[0], Shared: spaces[1], Regions: regionIDs(w),
 			Silence: func() { w.SilencePD(ports.Forever) }, Continue: w.ResumePD, Close: c.Close,
 		}
 	})
@@ -211,7 +211,7 @@ func TestWallAdmin(t *testing.T) {
 		c := wall.Client("client")
 		return &porttest.AdminRig{
 			Group: quota,
-			Host:  porttest.Host{Clock: c}, Admin: c, Own: spaces[0], Shared: spaces[1], Regions: regions, Close: c.Close,
+			Clock: c, Admin: c, Own: spaces[0], Shared: spaces[1], Regions: regions, Close: c.Close,
 			Silence:  func() { wall.Do(func(w *sim.World) { w.SilencePD(ports.Forever) }) },
 			Continue: func() { wall.Do(func(w *sim.World) { w.ResumePD() }) },
 		}

@@ -12,5 +12,5 @@ func TestServiceGCContract(t *testing.T) {
 	w, err := New(Config{NoGCStates: true})
 	require.NoError(t, err)
 	c := w.Client("client")
-	porttest.ServiceGC(t, &porttest.ServiceGCRig{Host: porttest.Host{Clock: c, Step: w.Step}, Calls: c, Now: w.Reserve(1)})
+	porttest.ServiceGC(t, &porttest.ServiceGCRig{Clock: c, Step: w.Step, Calls: c, Now: w.Reserve(1)})
 }

@@ -13,8 +13,8 @@ import (
 // A read is compared with every write of unknown outcome that it may see, and with only a few other writes.
 func TestReadIsComparedWithFewUnknownWrites(t *testing.T) {
 	const n = 500
-	a := checker{keys: map[uint64]*keyState{}}
-	a.writes = []write{{start: gapMargin}} // a write whose transaction has no recorded outcome
+	a := checker{keys: map[uint64]*keyState{},
+		writes: []write{{start: gapMargin}}} // a write whose transaction has no recorded outcome
 	for i := range ports.Timestamp(n) {
 		start := (i+1)*gapMargin + 1
 		a.writes = append(a.writes, write{start: start, txn: txn{start, record.Unknown, start + i%3*gapMargin}})

@@ -110,7 +110,7 @@ func TestShortBaseIsNotOneOfTheTwoThatStay(t *testing.T) {
 // listedCopier returns a copier that has listed the objects of some days. Its folder has those of the last seven.
 func listedCopier(t testing.TB, days, segmentsPerDay int) *copier {
 	store, content := newMemStore(0), make([]byte, minFileSize)
-	r := &runner{identity: identity{job: "job"}, log: slog.New(slog.DiscardHandler), position: shift(0, time.Hour)}
+	r := &runner{job: "job", log: slog.New(slog.DiscardHandler), position: shift(0, time.Hour)}
 	files := fstest.MapFS{identityName: {Data: r.encode()}}
 	for day := range days {
 		entries := []entry{baseAt(r.position), noteAt(r.position)}

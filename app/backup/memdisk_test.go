@@ -248,7 +248,7 @@ func (p *process) create(name string) (diskFile, error) {
 }
 
 func (p *process) overwrite(name string) (diskFile, error) {
-	f := &overwrittenFile{openFile: openFile{p: p, name: name}}
+	f := &overwrittenFile{p: p, name: name}
 	return f, p.do("overwrite", name, func() error {
 		f.file = p.files[name]
 		if f.file == nil {

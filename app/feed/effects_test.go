@@ -25,7 +25,7 @@ import (
 const effectsKey = "feed/count\xfftikvx_effects\x00"
 
 func rangesOf(e feedrecord.Effects) []app.KeyRange {
-	f := feedrecord.Feed{Key: "feed", Source: feedrecord.Source{Start: "order/", End: "order0"}, Effects: e}
+	f := feedrecord.Feed{Key: "feed", Start: "order/", End: "order0", Effects: e}
 	return f.EffectRanges()
 }
 

@@ -36,7 +36,7 @@ func TestLocateCombinesCachedAndLoadedRegions(t *testing.T) {
 			cfg.Splits = append(cfg.Splits, k)
 		}
 		withDirect(t, cfg, func(w *directWorld) {
-			for _, k := range strings.Fields(x.cached) {
+			for k := range strings.FieldsSeq(x.cached) {
 				w.regionOf(k)
 			}
 			if source, target, ok := strings.Cut(x.merged, " "); ok {

@@ -39,7 +39,7 @@ const restoringKey = "restoring"
 // table is declared with New or with Define.
 func TestCachedCatalogsUnderFaults(t *testing.T) {
 	simtest.Check(t, sim.Config{}, inWorld(func(w world) {
-		f := &fleet{deployment: deployment{world: w, kind: kinds[0]}, old: bare, next: full}
+		f := &fleet{world: w, kind: kinds[0], old: bare, next: full}
 		if w.Seed()%2 == 1 {
 			f.records, f.sorted, f.unique = userIDs, userCities, userEmails
 			f.old = define[rec]()

@@ -106,7 +106,7 @@ func TestInterruptedPromptChangesNothing(t *testing.T) {
 		defer keyboard.Close()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		asking := target{streams: streams{in: in, stderr: io.Discard}}
+		asking := target{in: in, stderr: io.Discard}
 		err := asking.confirm(ctx, "delete")
 		require.Equal(t,
 			"nothing was changed: the confirmation was not given within --timeout (see tikvx delete-range --help)",

@@ -129,7 +129,7 @@ func serveGC(ctx context.Context, t *testing.T) (out, stderr string, err error) 
 	db, _, err := embed.Open(sim.Config{Epoch: time.Now().UnixMilli()}, logWarnings(&notes))
 	require.NoError(t, err)
 	c := gcFlags{keep: 10 * time.Minute, every: 5 * time.Minute}
-	err = c.serve(ctx, db, &target{streams: streams{out: &results, stderr: &notes}})
+	err = c.serve(ctx, db, &target{out: &results, stderr: &notes})
 	require.NoError(t, db.Close(t.Context()))
 	return results.String(), notes.String(), err
 }
@@ -177,7 +177,7 @@ func TestGCTimesOutBeforeARoundIsDue(t *testing.T) {
 			defer cancel()
 			c := gcFlags{keep: 10 * time.Minute}
 			var out, stderr bytes.Buffer
-			require.NoError(t, c.serve(ctx, db, &target{streams: streams{out: &out, stderr: &stderr}}))
+			require.NoError(t, c.serve(ctx, db, &target{out: &out, stderr: &stderr}))
 			return stderr.String()
 		}
 		require.Contains(t, serve(), "stops collecting garbage")

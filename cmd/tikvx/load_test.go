@@ -195,7 +195,7 @@ func TestInterruptEndsLoadThatWaitsForInput(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	in, producer := io.Pipe()
 	defer producer.Close()
-	input, err := (&target{streams: streams{in: in}}).openLoadInput(ctx, "-")
+	input, err := (&target{in: in}).openLoadInput(ctx, "-")
 	require.NoError(t, err)
 	defer input.close()
 	cancel()

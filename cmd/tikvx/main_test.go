@@ -331,7 +331,7 @@ func TestOnlyFileFlagsCompleteFiles(t *testing.T) {
 		"put k --value-format |": "bytes\ntext\nhex\nescaped\n" + noFiles,
 	} {
 		var args []string
-		for _, word := range strings.Fields("__complete " + line) {
+		for word := range strings.FieldsSeq("__complete " + line) {
 			args = append(args, strings.Trim(word, "|"))
 		}
 		status, out, _ := call(t, args...)

@@ -67,7 +67,7 @@ func TestLoadLogsItsProgressWithoutATerminal(t *testing.T) {
 		}))
 		var out, stderr lockedBuffer
 		answer := &lateReader{strings.NewReader("yes\n"), 10 * time.Minute}
-		to := &target{streams: streams{in: answer, out: &out, stderr: &stderr}}
+		to := &target{in: answer, out: &out, stderr: &stderr}
 		in := &loadInput{name: "pipe", r: &lateReader{strings.NewReader("key,value\na,1\nb,2\n"), 65 * time.Second}}
 		f := loadFlags{options: dump.LoadOptions{Replace: true, All: true}}
 		require.NoError(t, f.run(t.Context(), db, to, in))
@@ -94,7 +94,7 @@ func TestBackupRestoreLogsItsProgressWithoutATerminal(t *testing.T) {
 		update("lost")
 
 		var out, stderr lockedBuffer
-		to := &target{streams: streams{out: &out, stderr: &stderr}}
+		to := &target{out: &out, stderr: &stderr}
 		f := backupRestoreFlags{load: loadFlags{options: dump.LoadOptions{Replace: true}, yes: true}}
 		f.log = to.startProgressLog("reading the backup")
 		defer f.log.stop()

@@ -80,7 +80,7 @@ func TestStoresCommand(t *testing.T) {
 func TestStoreWithOldHeartbeatIsMarked(t *testing.T) {
 	now := tikvx.TimestampAt(time.Unix(1_800_000_000, 0))
 	var out strings.Builder
-	require.NoError(t, printStores(&target{streams: streams{out: &out}}, 1, []tikvx.Store{
+	require.NoError(t, printStores(&target{out: &out}, 1, []tikvx.Store{
 		{ID: 1, LastHeartbeat: tikvx.TimestampAt(now.Time().Add(-10 * time.Second))},
 		{ID: 2, LastHeartbeat: tikvx.TimestampAt(now.Time().Add(-time.Hour))}, {ID: 3},
 	}, now))

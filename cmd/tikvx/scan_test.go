@@ -48,7 +48,7 @@ func scanAllPages(t *testing.T, pd, flags string, limit int) []string {
 	for {
 		status, out, stderr := call(t, append(args, "--hex", "--keys-only", "--pd", pd, "--limit", fmt.Sprint(limit))...)
 		require.Zero(t, status, stderr)
-		for _, line := range strings.Fields(out) {
+		for line := range strings.FieldsSeq(out) {
 			key, err := parseHex([]byte(line))
 			require.NoError(t, err)
 			seen = append(seen, string(key))

@@ -145,7 +145,7 @@ func TestOnlyAddressesBeyondLoopbackGetTheWarning(t *testing.T) {
 		"127.0.0.1:1": false, "[::1]:1": false, "localhost:1": false, ":1": true, "0.0.0.0:1": true, "tikv:1": true,
 	} {
 		var stderr bytes.Buffer
-		warnExposed(&target{streams: streams{stderr: &stderr}}, address, "write")
+		warnExposed(&target{stderr: &stderr}, address, "write")
 		require.Equal(t, warned, strings.Contains(stderr.String(), "there is no authentication"), address)
 	}
 }

@@ -256,7 +256,7 @@ func TestPrintedWordsAreReadBackOrGetAMessage(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var out, messages strings.Builder
 		s := &interpreter{printsToTerminal: rapid.Bool().Draw(t, "terminal")}
-		s.t = &target{streams: streams{out: &out, stderr: &messages}, shell: s}
+		s.t = &target{out: &out, stderr: &messages, shell: s}
 		pair := [][]byte{[]byte("k"), []byte("v")}
 		pair[rapid.IntRange(0, 1).Draw(t, "column")] = []byte(strings.Join(pieces.Draw(t, "data"), ""))
 		tx, err := db.Begin(ctx)

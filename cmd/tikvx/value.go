@@ -78,8 +78,7 @@ func readFile(ctx context.Context, path string) ([]byte, error) {
 	if errors.Is(err, context.Canceled) {
 		return nil, err
 	} else if err != nil {
-		var reason *fs.PathError
-		if errors.As(err, &reason) {
+		if reason, ok := errors.AsType[*fs.PathError](err); ok {
 			err = reason.Err
 		}
 		return nil, usageError(fmt.Sprintf("VALUE: file %q: %v; add --literal if %q is the value itself",

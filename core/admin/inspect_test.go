@@ -16,7 +16,7 @@ import (
 // locksOf builds a ScanLock reply from a list of keys. "s*2" is a key with two shared locks.
 func locksOf(keys string) *ports.ScanLockReply {
 	reply := &ports.ScanLockReply{}
-	for _, k := range strings.Fields(keys) {
+	for k := range strings.FieldsSeq(keys) {
 		name, members, _ := strings.Cut(k, "*")
 		l := ports.Lock{Key: []byte(name)}
 		if members != "" {

@@ -114,7 +114,7 @@ func TestOracleRejectsALongForkAndALostUpdate(t *testing.T) {
 		o := oracle{stored: []version{{data: data{1: "old"}}, {data: data{1: "R"}, runs: []*record{rival}}, {
 			data: data{stored, "R"}, runs: []*record{
 				{name: "A", program: "pa", counts: true},
-				{name: "B", program: second, result: result{log: read}, counts: true},
+				{name: "B", program: second, log: read, counts: true},
 			},
 		}}}
 		return o.explains()

@@ -51,7 +51,7 @@ func (d *driven) answer(ev ports.Event) {
 
 // reply answers the newest request with data and, optionally, the bounds of the scanned interval.
 func (d *driven) reply(data string, scanned ...string) {
-	r := &ports.CoprocessorReply{CoprocessorResult: ports.CoprocessorResult{Data: []byte(data)}}
+	r := &ports.CoprocessorReply{Data: []byte(data)}
 	if len(scanned) > 0 {
 		r.Scanned = &ranges(scanned...)[0]
 	}
@@ -60,7 +60,7 @@ func (d *driven) reply(data string, scanned ...string) {
 
 func (d *driven) replyLock() {
 	lock := &ports.Lock{Key: []byte("k"), Primary: []byte("k"), StartTS: 50, TTL: 1 << 20}
-	reply := &ports.CoprocessorReply{CoprocessorResult: ports.CoprocessorResult{Lock: lock}}
+	reply := &ports.CoprocessorReply{Lock: lock}
 	d.answer(ports.Event{Kind: ports.EventReply, Reply: reply})
 }
 
@@ -98,7 +98,7 @@ func TestRowsAfterTheLastKeyAreYieldedOnlyByAStreamThatEnds(t *testing.T) {
 	for name, failure := range map[string]ports.Event{
 		"lost": {Kind: ports.EventLost, Cause: ports.Cause{Kind: ports.CauseConnection}},
 		"region error": {Kind: ports.EventReply, Reply: &ports.CoprocessorReply{
-			ReplyHeader: ports.ReplyHeader{Fault: &ports.RegionFault{Kind: ports.FaultServerIsBusy, Deadline: true}},
+			Fault: &ports.RegionFault{Kind: ports.FaultServerIsBusy, Deadline: true},
 		}},
 	} {
 		d := start(t, Spec{Streamed: true})

@@ -29,7 +29,7 @@ func newBacklogRun(t *testing.T, n int) *backlogRun {
 	r.inFlight = r.inFlight[1:]
 	require.True(t, r.Windows(r.now)[sm.Writes].Backlog)
 	for i := range n {
-		r.Enter(r.now, &Ticket{Expiry: ports.Never, SlotClaim: SlotClaim{Since: ports.Instant(i), Rollback: true}})
+		r.Enter(r.now, &Ticket{Expiry: ports.Never, Since: ports.Instant(i), Rollback: true})
 	}
 	require.Equal(t, n, r.Load(sm.Writes).Queued)
 	return r
@@ -45,7 +45,7 @@ func (r *backlogRun) send(c *Ticket) {
 func (r *backlogRun) run(d, latency time.Duration, fault *ports.RegionFault) {
 	for end := r.now.Add(d); r.now < end; r.now = r.now.Add(time.Millisecond) {
 		for len(r.inFlight) > 0 && r.now.Sub(r.inFlight[0].sentAt) >= latency {
-			reply := &ports.BatchRollbackReply{ReplyHeader: ports.ReplyHeader{Fault: fault}}
+			reply := &ports.BatchRollbackReply{Fault: fault}
 			r.Finish(r.inFlight[0], &ports.Event{Kind: ports.EventReply, Now: r.now, Reply: reply})
 			r.inFlight = r.inFlight[1:]
 		}

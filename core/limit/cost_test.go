@@ -17,8 +17,8 @@ func fillBytes(v reflect.Value) {
 		v.SetBytes([]byte{1})
 	case v.Type() == reflect.TypeFor[ports.Lock](): // recursive, and never charged
 	case v.Kind() == reflect.Struct:
-		for i := range v.NumField() {
-			fillBytes(v.Field(i))
+		for _, field := range v.Fields() {
+			fillBytes(field)
 		}
 	case v.Kind() == reflect.Slice:
 		v.Set(reflect.MakeSlice(v.Type(), 1, 1))

@@ -14,6 +14,6 @@ func TestBatchThatHasBegunDoesNotYield(t *testing.T) {
 	const now = ports.Instant(time.Second)
 	q := queue{granted: SlotClaim{Since: 1, Until: 2 * now, Region: 1}}
 	q.fallBehind(now, &Ticket{SlotClaim: q.granted})
-	require.False(t, q.mustYield(now, &Ticket{SlotClaim: SlotClaim{Since: 1, Until: 2 * now, Region: 2}}))
-	require.True(t, q.mustYield(now, &Ticket{SlotClaim: SlotClaim{Since: 2, Until: 2 * now, Region: 2}}))
+	require.False(t, q.mustYield(now, &Ticket{Since: 1, Until: 2 * now, Region: 2}))
+	require.True(t, q.mustYield(now, &Ticket{Since: 2, Until: 2 * now, Region: 2}))
 }

@@ -24,7 +24,7 @@ import (
 // output has a line for each sample after which the window differs.
 func TestWindowDecisions(t *testing.T) {
 	datadriven.Walk(t, "testdata/window", func(t *testing.T, path string) {
-		s := &windowScript{window: window{last: lastResponse{at: scriptStart}}, now: scriptStart, state: "no window"}
+		s := &windowScript{last: lastResponse{at: scriptStart}, now: scriptStart, state: "no window"}
 		datadriven.RunTest(t, path, s.run)
 	})
 }

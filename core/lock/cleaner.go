@@ -238,7 +238,7 @@ func (w *cleanupWorker) start(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	}
 	w.check.Start(env, now, statusQuery{
 		startTS: l.params.startTS, primary: l.keys[0], txnFile: l.params.txnFile, currentTS: l.expiredAt,
-		callParams: callParams{attributes: l.params.attributes, deadline: ports.Never, timeout: cleanupTimeout},
+		attributes: l.params.attributes, deadline: ports.Never, timeout: cleanupTimeout,
 		sequential: true,
 	}, out)
 	w.afterCheck(env, now, out)

@@ -167,7 +167,7 @@ func (q *Inquiry) afterFetch(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		}
 		env.Enter(hopAsking)
 		q.check.Start(env, now, statusQuery{
-			startTS: q.startTS, primary: q.primary, currentTS: currentTS, callParams: callParams{deadline: q.deadline},
+			startTS: q.startTS, primary: q.primary, currentTS: currentTS, deadline: q.deadline,
 			ttl: uint64(env.Knobs.LockTTL / time.Millisecond), followPrimary: true, keepMissing: q.once,
 		}, out)
 		env.Leave()

@@ -156,7 +156,7 @@ func TestMergedWritesAreResentOnlyIfCertainlyNotApplied(t *testing.T) {
 		f := &ports.RegionFault{Kind: kind}
 		resent := kind == ports.FaultKeyNotInRegion || kind == ports.FaultRaftEntryTooLarge
 		require.False(t, resent && f.MayBeApplied())
-		check(ports.RawWriteReply{ReplyHeader: ports.ReplyHeader{Fault: f}}, resent)
+		check(ports.RawWriteReply{Fault: f}, resent)
 	}
 	for text, resent := range map[string]bool{
 		"": false, "max key size exceeded": true, "undetermined write result": false, "scheduler is too busy": false,

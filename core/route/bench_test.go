@@ -23,8 +23,8 @@ func rowBound(i int) []byte {
 func rowRegion(i int) ports.Region {
 	id := uint64(4 * (i + 1))
 	return ports.Region{
-		RegionVersion: ports.RegionVersion{ID: ports.RegionID(id), Epoch: ports.Epoch{ConfVer: 5, Version: 10}},
-		Range:         ports.KeyRange{Start: rowBound(i), End: rowBound(i + 1)},
+		ID: ports.RegionID(id), Epoch: ports.Epoch{ConfVer: 5, Version: 10},
+		Range: ports.KeyRange{Start: rowBound(i), End: rowBound(i + 1)},
 		Peers: []ports.Peer{
 			{ID: ports.PeerID(id + 1), Store: ports.StoreID(1 + i%9)},
 			{ID: ports.PeerID(id + 2), Store: ports.StoreID(1 + (i+1)%9)},

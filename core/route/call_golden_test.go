@@ -59,7 +59,7 @@ func TestCallConversations(t *testing.T) {
 // "2:1.1 [a,z) 21@1* 22@2 23@3 epoch=1".
 func parseEntries(t *testing.T, text string) smtest.Regions {
 	var list smtest.Regions
-	for _, line := range strings.Split(text, "\n") {
+	for line := range strings.SplitSeq(text, "\n") {
 		if line == "" {
 			continue
 		}
@@ -76,7 +76,7 @@ func parseEntries(t *testing.T, text string) smtest.Regions {
 // parseStores reads stores: "1", "2 suspect", "3 unreachable epoch=2", "4 tombstone".
 func parseStores(t *testing.T, text string) smtest.Stores {
 	var list smtest.Stores
-	for _, line := range strings.Split(text, "\n") {
+	for line := range strings.SplitSeq(text, "\n") {
 		fields := strings.Fields(line)
 		if len(fields) == 0 {
 			continue

@@ -46,7 +46,7 @@ func TestTokensAreClaimedOnce(t *testing.T) {
 
 	fault := &ports.RegionFault{Kind: ports.FaultNotLeader, Leader: ports.Peer{ID: 22, Store: 2}}
 	b.feed(ports.Event{Kind: ports.EventReply, Tok: b.lastToken(), Reply: &ports.GetReply{
-		ReplyHeader: ports.ReplyHeader{Fault: fault},
+		Fault: fault,
 	}})
 	require.True(t, b.m.(*parent).call.Sending())
 	claims, spent = b.tokenEffects()

@@ -312,7 +312,7 @@ func (c *cluster) query(op uint64, e *sm.Effect) {
 
 func (c *cluster) region() ports.Region {
 	return ports.Region{
-		RegionVersion: ports.RegionVersion{ID: 2, Epoch: ports.Epoch{ConfVer: 1, Version: 1}},
-		Peers:         []ports.Peer{{ID: 21, Store: 1}, {ID: 22, Store: 2}, {ID: 23, Store: 3}},
+		ID: 2, Epoch: ports.Epoch{ConfVer: 1, Version: 1},
+		Peers: []ports.Peer{{ID: 21, Store: 1}, {ID: 22, Store: 2}, {ID: 23, Store: 3}},
 	}
 }

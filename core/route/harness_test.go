@@ -199,7 +199,7 @@ func everyEvent(tok ports.Tok) []ports.Event {
 			list = append(list, ports.Event{Kind: kind, Tok: tok, Reply: &ports.GetReply{}})
 			for fault := range ports.FaultKind(ports.FaultKinds) {
 				list = append(list, ports.Event{Kind: kind, Tok: tok, Reply: &ports.GetReply{
-					ReplyHeader: ports.ReplyHeader{Fault: &ports.RegionFault{Kind: fault}}}})
+					Fault: &ports.RegionFault{Kind: fault}}})
 			}
 		case ports.EventAsk:
 			for ask := ports.AskRegion; ask <= ports.AskStoreAgain; ask++ {

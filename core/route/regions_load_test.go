@@ -42,9 +42,9 @@ func newFakePD(regions []ports.Region) *fakePD {
 func adjacentRegions(n int) (regions []ports.Region) {
 	for i := range n {
 		regions = append(regions, ports.Region{
-			RegionVersion: ports.RegionVersion{ID: ports.RegionID(i + 1), Epoch: ports.Epoch{ConfVer: 1, Version: 1}},
-			Range:         ports.KeyRange{Start: fmt.Appendf(nil, "k%04d", i), End: fmt.Appendf(nil, "k%04d", i+1)},
-			Peers:         []ports.Peer{{ID: 1, Store: 1}},
+			ID: ports.RegionID(i + 1), Epoch: ports.Epoch{ConfVer: 1, Version: 1},
+			Range: ports.KeyRange{Start: fmt.Appendf(nil, "k%04d", i), End: fmt.Appendf(nil, "k%04d", i+1)},
+			Peers: []ports.Peer{{ID: 1, Store: 1}},
 		})
 	}
 	return regions

@@ -34,9 +34,9 @@ func effectsOfKind(b *harness, kind sm.EffectKind) (list []sm.Effect) {
 // singleKeyRegion returns a region that contains only key.
 func singleKeyRegion(key []byte) ports.Region {
 	return ports.Region{
-		RegionVersion: ports.RegionVersion{ID: 2, Epoch: ports.Epoch{Version: 1}},
-		Range:         ports.KeyRange{Start: key, End: append(key[:len(key):len(key)], 0)},
-		Peers:         []ports.Peer{{ID: 1, Store: 1}},
+		ID: 2, Epoch: ports.Epoch{Version: 1},
+		Range: ports.KeyRange{Start: key, End: append(key[:len(key):len(key)], 0)},
+		Peers: []ports.Peer{{ID: 1, Store: 1}},
 	}
 }
 

@@ -61,9 +61,9 @@ func newHashedValues() *hashedValues {
 		err:     &ports.KeyError{Kind: ports.KeyLocked, Lock: lock, Key: []byte("k"), Primary: []byte("p")},
 		ask:     ports.Ask{Key: []byte("a"), Until: []byte("b")},
 		failure: sm.Failure{Code: sm.FailConflict, KeyError: &ports.KeyError{Key: []byte("k")}, Text: "t"},
-		region: &sm.Region{Region: ports.Region{
-			Range: ports.KeyRange{Start: []byte("a"), End: []byte("b")}, Peers: []ports.Peer{{ID: 1}}, Down: []ports.PeerID{1}}},
-		store: &sm.Store{Store: ports.Store{Address: "s", Labels: []ports.Label{{Key: "zone", Value: "z"}}}},
+		region: &sm.Region{
+			Range: ports.KeyRange{Start: []byte("a"), End: []byte("b")}, Peers: []ports.Peer{{ID: 1}}, Down: []ports.PeerID{1}},
+		store: &sm.Store{Address: "s", Labels: []ports.Label{{Key: "zone", Value: "z"}}},
 		times: []ports.Timestamp{7}, key: []byte("k"),
 	}
 	v.failure.History.Add(sm.Attempt{Store: 1, Fault: ports.FaultNotLeader, Cause: ports.CauseHung})

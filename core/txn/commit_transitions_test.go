@@ -71,10 +71,10 @@ func TestCommitSurvivesAnyEvent(t *testing.T) {
 func TestIdleAndFinishedMachinesIgnoreEvents(t *testing.T) {
 	for _, m := range []sm.Machine{
 		&prewrite{}, &primaryCommit{}, &keyFinisher{}, &heartbeat{},
-		&prewrite{prewriteData: prewriteData{state: prewriteFinished}},
-		&primaryCommit{state: primaryDecided}, &keyFinisher{finisherData: finisherData{state: finisherFinished}},
-		&heartbeat{heartbeatData: heartbeatData{state: heartbeatStopped}},
-		&Commit{commitData: commitData{state: commitFinished}},
+		&prewrite{state: prewriteFinished},
+		&primaryCommit{state: primaryDecided}, &keyFinisher{state: finisherFinished},
+		&heartbeat{state: heartbeatStopped},
+		&Commit{state: commitFinished},
 	} {
 		r := newRunner(m)
 		before, done := coretest.Fingerprint(m), m.Done()
@@ -103,7 +103,7 @@ func readCommitScripts(t *testing.T) []commitScript {
 		text, err := os.ReadFile(f)
 		require.NoError(t, err)
 		var c commitScript
-		for _, block := range strings.Split(string(text), "\n\n") {
+		for block := range strings.SplitSeq(string(text), "\n\n") {
 			input, _, _ := strings.Cut(block, "\n----")
 			lines := strings.Split(strings.TrimSpace(input), "\n")
 			for len(lines) > 0 && strings.HasPrefix(lines[0], "#") {

@@ -25,7 +25,7 @@ func TestPrewriteResolvesOnlyEarlierLocks(t *testing.T) {
 		{"shared, also by a later one", ports.Lock{Shared: []ports.Lock{lock(ms(1)), lock(ms(1001))}}, sm.FailConflict},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			p := prewrite{prewriteData: prewriteData{common: commonParams{startTS: ms(1000)}}}
+			p := prewrite{common: commonParams{startTS: ms(1000)}}
 			f := p.common.unresolvable(&ports.KeyError{Kind: ports.KeyLocked, Lock: c.lock}, false)
 			require.Equal(t, c.want, f.Code)
 			if c.want == sm.FailConflict {
@@ -47,7 +47,7 @@ func TestForcedLocksGetForUpdateTSConstraints(t *testing.T) {
 		Keys: [][]byte{[]byte("b"), []byte("c"), []byte("d")}, Primary: []byte("b"), ForUpdateTS: ms(9),
 		Expected: map[string]ports.Timestamp{"c": ms(7), "d": ms(8), "x": ms(5)},
 	})
-	p := prewrite{prewriteData: prewriteData{mutations: w.mutations, expectedTS: w.expectedTS}}
+	p := prewrite{mutations: w.mutations, expectedTS: w.expectedTS}
 	require.Len(t, w.mutations, 5)
 	c, d := ms(7), ms(8)
 	require.Equal(t, []ports.ForUpdateTSConstraint{{Index: 2, ForUpdateTS: c}, {Index: 3, ForUpdateTS: d}},

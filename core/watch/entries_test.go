@@ -18,7 +18,7 @@ func TestEntriesStayInOrderInSmallChunks(t *testing.T) {
 	random, model := rand.New(rand.NewPCG(1, 2)), map[ports.Timestamp]bool{}
 	for _, percentAdded := range []int{90, 50, 5, 0} {
 		for _, n := range random.Perm(2 * values) {
-			e := &entry{Change: Change{CommitTS: ports.Timestamp(n / 2)}}
+			e := &entry{CommitTS: ports.Timestamp(n / 2)}
 			at, found := s.find(&e.Change)
 			require.Equal(t, model[e.CommitTS], found)
 			if random.IntN(100) < percentAdded {

@@ -87,7 +87,7 @@ func (s *search) done() bool { return s.state == searchDone }
 func (s *search) start(
 	env *sm.Env, now ports.Instant, ranges []ports.KeyRange, maxTS ports.Timestamp, a ports.Attributes, out *sm.Effects,
 ) {
-	*s = search{ranges: ranges, from: ranges[0].Start, maxTS: maxTS, attributes: a, findings: findings{lockFree: maxTS}}
+	*s = search{ranges: ranges, from: ranges[0].Start, maxTS: maxTS, attributes: a, lockFree: maxTS}
 	s.scanPage(env, now, out)
 }
 

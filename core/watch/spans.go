@@ -74,7 +74,7 @@ type spanList struct {
 
 // reset replaces all spans with one queued span.
 func (l *spanList) reset(keys ports.KeyRange, from ports.Timestamp) {
-	*l = spanList{all: []span{{keys: keys, progress: progress{resolved: from}}}, byID: map[registrationID]int{}}
+	*l = spanList{all: []span{{keys: keys, resolved: from}}, byID: map[registrationID]int{}}
 	l.enqueue(0)
 }
 

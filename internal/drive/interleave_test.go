@@ -218,7 +218,7 @@ func interleave(t *testing.T, s *schedule, cancel, closing bool) {
 	}}, tables.New())
 	pool := NewPool[yieldingMachine](d, key.Codec{})
 	op := pool.Op()
-	op.Machine = yieldingMachine{fakeMachine: fakeMachine{want: 2, answerAt: 1}, sched: st}
+	op.Machine = yieldingMachine{want: 2, answerAt: 1, sched: st}
 	m := &op.Machine
 	var err error
 	st.spawn(func() bool { return wait.blocked(true) }, func() {

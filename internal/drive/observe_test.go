@@ -46,8 +46,8 @@ func TestObserverSeesEachAttemptOnce(t *testing.T) {
 		d, f := startDriver(func(cfg *Config) { cfg.Observer = notes })
 		answers := []ports.Event{
 			{Kind: ports.EventLost, Cause: ports.Cause{Kind: ports.CauseConnection}},
-			{Kind: ports.EventReply, Reply: &ports.RawGetReply{ReplyHeader: ports.ReplyHeader{
-				Fault: &ports.RegionFault{Kind: ports.FaultServerIsBusy}}}},
+			{Kind: ports.EventReply, Reply: &ports.RawGetReply{
+				Fault: &ports.RegionFault{Kind: ports.FaultServerIsBusy}}},
 			{Kind: ports.EventReply, Reply: &ports.RawGetReply{Value: []byte("v")}},
 		}
 		f.submit = func(r request) {

@@ -120,8 +120,8 @@ func (f *fakePorts) Ask(q *ports.Query, _ ports.Instant, tok ports.Tok, sink por
 		ev.Stores = []ports.Store{{ID: q.Store, Address: "store"}}
 	} else {
 		ev.Regions = []ports.Region{{
-			RegionVersion: ports.RegionVersion{ID: 2, Epoch: ports.Epoch{ConfVer: 1, Version: 1}},
-			Peers:         []ports.Peer{{ID: 3, Store: 1}}, Leader: 3,
+			ID: 2, Epoch: ports.Epoch{ConfVer: 1, Version: 1},
+			Peers: []ports.Peer{{ID: 3, Store: 1}}, Leader: 3,
 		}}
 	}
 	sink.Post(ev)

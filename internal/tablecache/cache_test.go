@@ -17,7 +17,7 @@ import (
 func at(ms int) ports.Timestamp { return ports.ComposeTimestamp(1_000_000+int64(ms), 5) }
 
 func TestDecide(t *testing.T) {
-	e := entry{Values: Values{Catalog: []byte("c")}, first: at(0), last: at(800)}
+	e := entry{Catalog: []byte("c"), first: at(0), last: at(800)}
 	renewing := e
 	renewing.isRenewing = true
 	for name, c := range map[string]struct {

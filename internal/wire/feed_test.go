@@ -36,7 +36,7 @@ func TestFeedRequestsMatchKvproto(t *testing.T) {
 			Header: header, RegionId: 300, RequestId: 7,
 			Request: &cdcpb.ChangeDataRequest_Deregister_{Deregister: &cdcpb.ChangeDataRequest_Deregister{}},
 		}, FeedRequest{
-			FeedRegistration: ports.FeedRegistration{FeedID: feedID}, Action: FeedDeregister, Cluster: 9, Version: feedVersion,
+			FeedID: feedID, Action: FeedDeregister, Cluster: 9, Version: feedVersion,
 		}},
 		{nil, &cdcpb.ChangeDataRequest{KvApi: cdcpb.ChangeDataRequest_RawKV}, FeedRequest{OtherAPI: true}},
 		{nil, &cdcpb.ChangeDataRequest{
@@ -75,7 +75,7 @@ func feedCases() []feedCase {
 		entries := &cdcpb.Event_Entries_{Entries: &cdcpb.Event_Entries{Entries: list}}
 		return &cdcpb.Event{RegionId: 300, RequestId: 7, Event: entries}
 	}
-	region := ports.Region{RegionVersion: ports.RegionVersion{ID: 4}, Peers: []ports.Peer{{ID: 5, Store: 6}}}
+	region := ports.Region{ID: 4, Peers: []ports.Peer{{ID: 5, Store: 6}}}
 	return []feedCase{
 		{&cdcpb.ChangeDataEvent{Events: []*cdcpb.Event{
 			rows(&cdcpb.Event_Row{Type: cdcpb.Event_PREWRITE, OpType: opPut, StartTs: 1, Key: k, Value: v, OldValue: old}),
@@ -92,7 +92,7 @@ func feedCases() []feedCase {
 		{&cdcpb.ChangeDataEvent{ResolvedTs: &cdcpb.ResolvedTs{Regions: []uint64{300, 4}, Ts: 5, RequestId: 7}},
 			[]ports.FeedEvent{
 				{FeedID: feedID, Kind: ports.FeedResolved, Resolved: 5},
-				{FeedID: ports.FeedID{Request: 7, Region: 4}, Kind: ports.FeedResolved, Resolved: 5},
+				{Request: 7, Region: 4, Kind: ports.FeedResolved, Resolved: 5},
 			}},
 		failed(&cdcpb.Error{NotLeader: &errorpb.NotLeader{RegionId: 300, Leader: &metapb.Peer{Id: 5, StoreId: 6}}},
 			fault(ports.RegionFault{Kind: ports.FaultNotLeader, Leader: region.Peers[0]})),

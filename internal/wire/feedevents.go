@@ -153,7 +153,7 @@ func decodeRow(row *ports.FeedRow, body []byte) bool {
 func (d *FeedDecoder) decodeResolved(body []byte) bool {
 	first, common := len(d.reply.Events), ports.FeedEvent{Kind: ports.FeedResolved}
 	add := func(region uint64) {
-		d.reply.Events = append(d.reply.Events, ports.FeedEvent{FeedID: ports.FeedID{Region: ports.RegionID(region)}})
+		d.reply.Events = append(d.reply.Events, ports.FeedEvent{Region: ports.RegionID(region)})
 	}
 	valid := eachField(body, func(f *field) bool {
 		switch {

@@ -66,12 +66,12 @@ func pathsToLocks(typ reflect.Type, path []uint32) [][]uint32 {
 		return [][]uint32{path}
 	}
 	var all [][]uint32
-	for i := range typ.NumField() {
-		inner := messageType(typ.Field(i).Type)
+	for field := range typ.Fields() {
+		inner := messageType(field.Type)
 		if inner == nil {
 			continue
 		}
-		tag := strings.Split(typ.Field(i).Tag.Get("protobuf"), ",")
+		tag := strings.Split(field.Tag.Get("protobuf"), ",")
 		number, err := strconv.Atoi(tag[1])
 		if err != nil {
 			panic(err)

@@ -179,8 +179,8 @@ func normalize(v reflect.Value) {
 			normalize(v.Elem())
 		}
 	case reflect.Struct:
-		for i := range v.NumField() {
-			normalize(v.Field(i))
+		for _, field := range v.Fields() {
+			normalize(field)
 		}
 	default:
 	}

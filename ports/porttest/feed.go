@@ -162,7 +162,7 @@ func (r *FeedRig) open(t *testing.T, to ports.Endpoint) *feedReader {
 func (f *feedReader) register(request uint64, from, to string, checkpoint ports.Timestamp) ports.FeedID {
 	region := f.rig.Header.Region
 	r := &ports.FeedRegistration{
-		FeedID: ports.FeedID{Request: request, Region: region.ID}, Epoch: region.Epoch, Checkpoint: checkpoint,
+		Request: request, Region: region.ID, Epoch: region.Epoch, Checkpoint: checkpoint,
 		Range: ports.KeyRange{Start: feedBound(from), End: feedBound(to)},
 	}
 	id := r.FeedID

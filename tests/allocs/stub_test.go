@@ -191,8 +191,8 @@ func (w *stubCluster) allRegions() []ports.Region {
 	for i := len(w.regionList); i < w.regions; i++ {
 		id := uint64(10 * (i + 1))
 		r := ports.Region{
-			RegionVersion: ports.RegionVersion{ID: ports.RegionID(id), Epoch: ports.Epoch{ConfVer: 1, Version: 1}},
-			Peers:         []ports.Peer{{ID: ports.PeerID(id + 1), Store: 1}}, Leader: ports.PeerID(id + 1),
+			ID: ports.RegionID(id), Epoch: ports.Epoch{ConfVer: 1, Version: 1},
+			Peers: []ports.Peer{{ID: ports.PeerID(id + 1), Store: 1}}, Leader: ports.PeerID(id + 1),
 		}
 		if i > 0 {
 			r.Range.Start = key.AppendMemcomparable(nil, []byte{byte(i)})

@@ -49,16 +49,16 @@ func (w *apiWalk) walkDeclared(t *types.Named) {
 	w.typeParams(t.TypeParams())
 	w.walk(t.Underlying())
 	methods := types.NewMethodSet(types.NewPointer(t))
-	for i := range methods.Len() {
-		if m := methods.At(i).Obj(); m.Exported() {
+	for method := range methods.Methods() {
+		if m := method.Obj(); m.Exported() {
 			w.walk(m.Type())
 		}
 	}
 }
 
 func (w *apiWalk) typeParams(list *types.TypeParamList) {
-	for i := range list.Len() {
-		w.walk(list.At(i).Constraint())
+	for tparam := range list.TypeParams() {
+		w.walk(tparam.Constraint())
 	}
 }
 
@@ -69,8 +69,8 @@ func (w *apiWalk) walk(t types.Type) {
 		w.walk(types.Unalias(t))
 	case *types.Named:
 		w.checkPackageOf(t.Obj())
-		for i := range t.TypeArgs().Len() {
-			w.walk(t.TypeArgs().At(i))
+		for t0 := range t.TypeArgs().Types() {
+			w.walk(t0)
 		}
 		// An exported type is checked separately, in the package that declares it.
 		if t.Obj().Pkg() == w.own && !t.Obj().Exported() {
@@ -81,17 +81,17 @@ func (w *apiWalk) walk(t types.Type) {
 		w.tuple(t.Params())
 		w.tuple(t.Results())
 	case *types.Struct:
-		for i := range t.NumFields() {
-			if f := t.Field(i); f.Exported() || f.Embedded() {
+		for f := range t.Fields() {
+			if f := f; f.Exported() || f.Embedded() {
 				w.walk(f.Type())
 			}
 		}
 	case *types.Interface:
-		for i := range t.NumExplicitMethods() {
-			w.walk(t.ExplicitMethod(i).Type())
+		for method := range t.ExplicitMethods() {
+			w.walk(method.Type())
 		}
-		for i := range t.NumEmbeddeds() {
-			w.walk(t.EmbeddedType(i))
+		for etyp := range t.EmbeddedTypes() {
+			w.walk(etyp)
 		}
 	case *types.Union:
 		for i := range t.Len() {
@@ -106,8 +106,8 @@ func (w *apiWalk) walk(t types.Type) {
 }
 
 func (w *apiWalk) tuple(t *types.Tuple) {
-	for i := range t.Len() {
-		w.walk(t.At(i).Type())
+	for v := range t.Variables() {
+		w.walk(v.Type())
 	}
 }
 

@@ -105,7 +105,7 @@ func addWants(all map[string][]string, p *pkg, c *ast.Comment) {
 	}
 	pos := p.fset.Position(c.Pos())
 	at := pos.Filename + ":" + strconv.Itoa(pos.Line)
-	for _, quoted := range strings.Split(m[1], `" "`) {
+	for quoted := range strings.SplitSeq(m[1], `" "`) {
 		all[at] = append(all[at], strings.Trim(quoted, `"`))
 	}
 }

@@ -107,11 +107,11 @@ func underlying(t types.Type) []types.Type {
 	}
 	var all []types.Type
 	constraint := param.Constraint().Underlying().(*types.Interface)
-	for i := range constraint.NumEmbeddeds() {
-		switch e := types.Unalias(constraint.EmbeddedType(i)).(type) {
+	for etyp := range constraint.EmbeddedTypes() {
+		switch e := types.Unalias(etyp).(type) {
 		case *types.Union:
-			for j := range e.Len() {
-				all = append(all, e.Term(j).Type().Underlying())
+			for term := range e.Terms() {
+				all = append(all, term.Type().Underlying())
 			}
 		default:
 			all = append(all, e.Underlying())

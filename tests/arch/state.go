@@ -99,8 +99,8 @@ func describeMutablePart(t types.Type, seen []types.Type) string {
 	case *types.Map:
 		return describeMutablePart(u.Elem(), seen)
 	case *types.Struct:
-		for i := range u.NumFields() {
-			if why := describeMutablePart(u.Field(i).Type(), seen); why != "" {
+		for field := range u.Fields() {
+			if why := describeMutablePart(field.Type(), seen); why != "" {
 				return why
 			}
 		}

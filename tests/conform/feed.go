@@ -69,7 +69,7 @@ func (p *player) register(a *args) (string, error) {
 	mistakes[how.mistake](&how.header)
 	bounds, region := a.keyRange(), how.header.Region
 	r := ports.FeedRegistration{
-		FeedID: ports.FeedID{Request: a.number("id", 1), Region: region.ID}, Epoch: region.Epoch,
+		Request: a.number("id", 1), Region: region.ID, Epoch: region.Epoch,
 		Range: ports.KeyRange{Start: p.target.Codec.RegionKey(nil, bounds.Start)}, Checkpoint: a.ts("checkpoint"),
 	}
 	if len(bounds.End) > 0 {

@@ -89,7 +89,7 @@ type thread struct {
 	lease    tenure
 }
 
-func newThread(log string) thread { return thread{notes: notes{log: log + started}} }
+func newThread(log string) thread { return thread{log: log + started} }
 
 // skip moves on to the next op whose condition holds. The first op of a task has no condition.
 func (t *thread) skip(ops []op) {

@@ -93,8 +93,7 @@ func (p *program) run(ctx context.Context, mutant string, limit time.Duration, a
 	cmd.Env = append(os.Environ(), mutantEnv+"="+strconv.Itoa(p.tree.combined.numbers[mutant]))
 	began := time.Now()
 	out, err := cmd.CombinedOutput()
-	var exit *exec.ExitError
-	if errors.As(err, &exit) {
+	if _, ok := errors.AsType[*exec.ExitError](err); ok {
 		err = errKilled
 	}
 	return out, time.Since(began), err

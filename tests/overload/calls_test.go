@@ -27,7 +27,7 @@ func (r *rig) calls(name string, c call, timeout time.Duration, dbs ...*app.Clie
 	if len(dbs) == 0 {
 		dbs = append(dbs, r.db)
 	}
-	s := &stream{tally: tally{Name: name}, r: r, dbs: dbs, call: c, timeout: timeout}
+	s := &stream{Name: name, r: r, dbs: dbs, call: c, timeout: timeout}
 	if name != "" {
 		r.streams = append(r.streams, s)
 	}

@@ -290,11 +290,9 @@ func registeredOnce(w *simtest.World, db *tikvx.Client, bug bool) {
 	var announcers sync.WaitGroup
 	peers := []*tikvx.Client{w.Client("ada"), w.Client("bob")}
 	for i, db := range peers {
-		announcers.Add(1)
-		go func() {
-			defer announcers.Done()
+		announcers.Go(func() {
 			announce(running, db, i)
-		}()
+		})
 	}
 	callers(w, "peer", len(peers), func(ctx context.Context, i, j int) {
 		_ = put(ctx, peers[i], key("block/", i, "/", j), key("stored"))

@@ -180,8 +180,8 @@ func errorOfLoop[T any](seq iter.Seq2[T, error]) error {
 // methodNames returns the sorted names of the exported methods of a type.
 func methodNames[T any]() (names []string) {
 	typ := reflect.TypeFor[T]()
-	for i := range typ.NumMethod() {
-		names = append(names, typ.Method(i).Name)
+	for method := range typ.Methods() {
+		names = append(names, method.Name)
 	}
 	return names
 }

@@ -45,7 +45,7 @@ func (c *cluster) rawScan(raw *app.Raw, opts ...app.ScanOption) string {
 func TestRawScansDoNotDependOnRegions(t *testing.T) {
 	t.Parallel()
 	var all []string
-	for _, k := range strings.Fields("k1 k2 k3 k5 k7") {
+	for k := range strings.FieldsSeq("k1 k2 k3 k5 k7") {
 		all = append(all, k+"="+k)
 	}
 	for _, bounds := range [][]string{nil, {"k2"}, {"k2", "k5"}, {"k1", "k5", "k50", "k7", "k8"}} {

@@ -345,8 +345,7 @@ func writeRaw(ctx context.Context, db *app.Client, kind int, keys [][]byte, valu
 	for _, k := range written {
 		outcomes[string(k)] = app.OutcomeOf(err)
 	}
-	var e *app.Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*app.Error](err); ok {
 		for _, k := range e.Keys {
 			outcomes[string(k.Key)] = k.Outcome
 		}

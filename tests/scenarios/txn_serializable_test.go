@@ -142,7 +142,7 @@ func TestSerializableValidatesWhatTheApplicationHasSeen(t *testing.T) {
 	for name, c := range seenReads {
 		t.Run(name, func(t *testing.T) {
 			for want, writes := range map[string]string{"conflict": c.conflicts, "ok": c.spares} {
-				for _, write := range strings.Fields(writes) {
+				for write := range strings.FieldsSeq(writes) {
 					for _, kind := range []tikvx.TxnOption{tikvx.Pessimistic(), nil} {
 						if kind == nil && c.pessimistic {
 							continue
@@ -494,7 +494,7 @@ func TestFiftyThatCountAndInsertAllFinish(t *testing.T) {
 	require.NoError(t, errors.Join(errs...))
 	require.Less(t, c.w.Now().Sub(begin), tikvx.DefaultTimeout/4)
 	counts := map[string]bool{}
-	for _, pair := range strings.Fields(c.scan()) {
+	for pair := range strings.FieldsSeq(c.scan()) {
 		counts[pair[len("n/00="):]] = true
 	}
 	require.Len(t, counts, 50, "each has counted another number")

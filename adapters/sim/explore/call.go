@@ -132,7 +132,7 @@ func (t *transition) insertAndDelete(keys []string) {
 	for _, k := range keys {
 		if h := &t.c.history; !h.buffers(k) {
 			h.absent = with(h.absent, k, nil)
-			t.show(result{kind: assumedAbsent, observation: observation{key: k}})
+			t.show(result{kind: assumedAbsent, key: k})
 		}
 	}
 }

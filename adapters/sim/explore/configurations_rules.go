@@ -44,7 +44,7 @@ func program(name string, ops ...Op) Program { return Program{Name: name, Ops: o
 // exist.
 func inTwoRegions(name, stored string, clients ...Program) ruleScenario {
 	return ruleScenario{
-		scenario: scenario{name: name, clients: clients, stored: strings.Split(stored, "")}, large: len(clients) > 2,
+		name: name, clients: clients, stored: strings.Split(stored, ""), large: len(clients) > 2,
 	}
 }
 

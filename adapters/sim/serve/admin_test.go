@@ -33,7 +33,7 @@ func TestAdminContract(t *testing.T) {
 		client := openPD(t, c, timers)
 		return &porttest.AdminRig{
 			Group: quota,
-			Host:  porttest.Host{Clock: timers}, Admin: client, Own: own, Shared: shared,
+			Clock: timers, Admin: client, Own: own, Shared: shared,
 			Regions:  []ports.RegionID{regions[0].ID, regions[1].ID},
 			Silence:  func() { c.Do(func(w *sim.World) { w.SilencePD(ports.Forever) }) },
 			Continue: func() { c.Do(func(w *sim.World) { w.ResumePD() }) },

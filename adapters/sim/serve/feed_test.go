@@ -31,7 +31,7 @@ func TestFeedContract(t *testing.T) {
 		n := newNetwork(t, timers)
 		store := func(id ports.StoreID) ports.Endpoint { return ports.Endpoint{Store: id, Address: c.Store(id)} }
 		return &porttest.FeedRig{
-			Host: porttest.Host{Clock: timers}, Network: n, Oracle: oracle,
+			Clock: timers, Network: n, Oracle: oracle,
 			Endpoint: store(1), Follower: store(2), Unserved: store(4),
 			Nowhere: ports.Endpoint{Store: 99, Address: porttest.Refusing(t)},
 			Header:  ports.Header{Region: region.RegionVersion, Peer: region.Peers[0]},

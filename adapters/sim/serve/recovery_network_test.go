@@ -121,7 +121,7 @@ func (n *podNetwork) dial(ctx context.Context, name string) (net.Conn, error) {
 		}
 		return nil, errors.New("no route to host")
 	}
-	c := &podConn{pipeEnd: pipeEnd{in: newPipe(), out: newPipe(), port: n.dials}, network: n, name: name, to: r.to}
+	c := &podConn{in: newPipe(), out: newPipe(), port: n.dials, network: n, name: name, to: r.to}
 	n.conns = append(n.conns, c)
 	n.mu.Unlock()
 	if r.prepare != nil {

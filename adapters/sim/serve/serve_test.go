@@ -88,7 +88,7 @@ func TestNetworkContract(t *testing.T) {
 		timers := newClock(t)
 		n := newNetwork(t, timers)
 		return &porttest.NetworkRig{
-			Host: porttest.Host{Clock: timers}, Network: n,
+			Clock: timers, Network: n,
 			Endpoint: ports.Endpoint{Store: leader.Store, Address: c.Store(leader.Store)},
 			Nowhere:  ports.Endpoint{Store: 99, Address: porttest.Refusing(t)},
 			Header:   ports.Header{Region: region.RegionVersion, Peer: leader},
@@ -136,7 +136,7 @@ func TestOracleContract(t *testing.T) {
 		client := openPD(t, c, timers)
 		closed := closeOnce(t, client)
 		return &porttest.OracleRig{
-			Host: porttest.Host{Clock: timers}, Oracle: client, Close: closed,
+			Clock: timers, Oracle: client, Close: closed,
 			Silence:  func() { c.Do(func(w *sim.World) { w.SilencePD(ports.Forever) }) },
 			Continue: func() { c.Do(func(w *sim.World) { w.ResumePD() }) },
 		}
@@ -149,7 +149,7 @@ func TestSafePointContract(t *testing.T) {
 		timers := newClock(t)
 		client := openPD(t, c, timers)
 		return &porttest.SafePointRig{
-			Host: porttest.Host{Clock: timers}, Source: client, Close: closeOnce(t, client),
+			Clock: timers, Source: client, Close: closeOnce(t, client),
 			Advance: func(to ports.Timestamp) {
 				box := make(porttest.Mailbox, 1)
 				client.Administer(&ports.AdminRequest{
@@ -186,7 +186,7 @@ func TestPlacementContract(t *testing.T) {
 		timers := newClock(t)
 		client := openPD(t, c, timers)
 		return &porttest.PlacementRig{
-			Host: porttest.Host{Clock: timers}, Placement: client, Regions: regions, Buckets: buckets, Stores: stores,
+			Clock: timers, Placement: client, Regions: regions, Buckets: buckets, Stores: stores,
 			Silence:  func() { c.Do(func(w *sim.World) { w.SilencePD(ports.Forever) }) },
 			Continue: func() { c.Do(func(w *sim.World) { w.ResumePD() }) },
 			Close:    closeOnce(t, client),

@@ -18,7 +18,7 @@ func TestServiceGCContract(t *testing.T) {
 	timers := newClock(t)
 	client := openPD(t, c, timers)
 	defer client.Close()
-	rig := &porttest.ServiceGCRig{Host: porttest.Host{Clock: timers}, Calls: client}
+	rig := &porttest.ServiceGCRig{Clock: timers, Calls: client}
 	c.Do(func(w *sim.World) { rig.Now = w.Reserve(1) })
 	porttest.ServiceGC(t, rig)
 }

@@ -75,7 +75,7 @@ func TestTranscriptsRememberFastCommits(t *testing.T) {
 	for _, s := range []settings{{seeds: 1}, {replay: file}} {
 		next := newTestSession(t, &fakeReporter{}, messages, s, file, failOnFastLoss).search()
 		require.NotNil(t, next)
-		require.Equal(t, small, &Transcript{Seed: next.Transcript.Seed, mode: mode{fast: true}, made: next.Transcript.made})
+		require.Equal(t, small, &Transcript{Seed: next.Transcript.Seed, fast: true, made: next.Transcript.made})
 	}
 
 	// Without the line "commits fast", the fast subtest also replays with two-phase commit.

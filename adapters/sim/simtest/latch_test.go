@@ -50,7 +50,7 @@ func TestCheckLosesOnlyAWriteWithoutALatchBesideASwap(t *testing.T) {
 		lost := false
 		test := func(w *World, db *app.Client) { lost = cancelBesideSwap(c.remove)(w, db) == "lost" }
 		for seed := uint64(0); seed < defaultSeeds && !lost; seed++ {
-			require.Empty(t, attempt(t, cfg, plan{seed: seed, mode: mode{checked: true}}, test).Failures)
+			require.Empty(t, attempt(t, cfg, plan{seed: seed, checked: true}, test).Failures)
 		}
 		require.Equal(t, !c.latched, lost, name)
 	}

@@ -63,8 +63,8 @@ func TestEachMethodHasARow(t *testing.T) {
 		new(app.Savepoint), new(app.Hold), new(lease.Lease),
 	} {
 		typ := reflect.TypeOf(receiver)
-		for i := range typ.NumMethod() {
-			methods = append(methods, typ.Elem().Name()+"."+typ.Method(i).Name)
+		for method := range typ.Methods() {
+			methods = append(methods, typ.Elem().Name()+"."+method.Name)
 		}
 	}
 	require.ElementsMatch(t, methods, slices.Collect(maps.Keys(methodRows())))
@@ -104,7 +104,7 @@ func TestEachBatchOfADeletionIsAStep(t *testing.T) {
 func opaqueRows() map[string]row {
 	rows := map[string]row{}
 	add := func(typ, methods string, receiver func(scene) any) {
-		for _, method := range strings.Fields(methods) {
+		for method := range strings.FieldsSeq(methods) {
 			rows[typ+"."+method] = switchesOff(`the call "`, func(s scene) func() {
 				r := receiver(s)
 				return func() { callCancelled(r, method) }

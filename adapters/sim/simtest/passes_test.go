@@ -230,8 +230,8 @@ func TestTransfersAreNotSaidToOvertakeForEver(t *testing.T) {
 func TestLongPausesWithoutAClockAreAdvisedToUseAllOrders(t *testing.T) {
 	const advice = "set AllOrders, and neither Thorough nor Expiries"
 	adviceIn := func(m mode) string {
-		s := session{mode: m}
-		s.bounds = &oneExpiry
+		s := session{mode: m,
+			bounds: &oneExpiry}
 		return s.adviceOnRuns()
 	}
 	require.Contains(t, adviceIn(mode{thorough: true, timeless: true}), advice)

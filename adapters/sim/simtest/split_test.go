@@ -34,7 +34,7 @@ func TestEachTestMeetsATornBatch(t *testing.T) {
 	for first := uint64(0); first < 5*defaultSeeds; first += defaultSeeds {
 		torn = false
 		for i := uint64(0); i < 2*defaultSeeds && !torn; i++ {
-			require.Empty(t, attempt(t, cfg, plan{seed: first + i/2, mode: mode{fast: i%2 == 1}}, test).Failures)
+			require.Empty(t, attempt(t, cfg, plan{seed: first + i/2, fast: i%2 == 1}, test).Failures)
 		}
 		require.True(t, torn, "seeds from %d", first)
 	}
@@ -89,7 +89,7 @@ func TestRequestsAreSplitInHalfOfTheRuns(t *testing.T) {
 		const seeds = 4
 		offered, split := 0, 0
 		for i := range uint64(2 * seeds) {
-			p := plan{seed: i / 2, mode: mode{checked: true, fast: i%2 == 1}}
+			p := plan{seed: i / 2, checked: true, fast: i%2 == 1}
 			c.cfg.Faults = sim.FaultsOf(sim.FaultSplit)
 			r := attempt(t, c.cfg, p, test)
 			require.Empty(t, r.Failures, name)

@@ -107,7 +107,7 @@ func TestPassingTestPassesUnderAnyName(t *testing.T) {
 func TestDivergingReplayNamesTheOtherArchitecture(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "x.log")
 	replay := func(architecture, message string) string {
-		recorded := Transcript{Failure: Failure{Kind: "check", Text: "lost"}, mode: mode{architecture: architecture}}
+		recorded := Transcript{Failure: Failure{Kind: "check", Text: "lost"}, architecture: architecture}
 		require.NoError(t, recorded.Write(file))
 		out := &fakeReporter{}
 		newTestSession(t, out, sim.Config{}, settings{replay: file}, "", func(w *World, _ *app.Client) {

@@ -85,7 +85,7 @@ func TestWarningDoesNotWaitForABlockedLog(t *testing.T) {
 		unread, fullPipe := io.Pipe()
 		defer time.AfterFunc(time.Minute, func() { _ = unread.Close() }).Stop()
 		defer unread.Close()
-		j := regionsJob{Regions: Regions{Client: db, Logger: slog.New(slog.NewTextHandler(fullPipe, nil))}}
+		j := regionsJob{Client: db, Logger: slog.New(slog.NewTextHandler(fullPipe, nil))}
 		j.ahead = newReadAhead("", 0)
 		began := time.Now()
 		j.warnOnce(t.Context(), ErrLowSpace)

@@ -52,11 +52,11 @@ func TestWritesShareTheReplyAndItsExpense(t *testing.T) {
 	require.Equal(t, batchPut("a", "b"), batch.req)
 	require.True(t, batch.hdr.StaleRead)
 	lease, fault := &countedLease{}, &ports.RegionFault{Kind: ports.FaultStaleCommand}
-	r.reply(batch, &ports.RawWriteReply{ReplyHeader: ports.ReplyHeader{Fault: fault}, Of: ports.VerbRawBatchPut}, lease)
+	r.reply(batch, &ports.RawWriteReply{Fault: fault, Of: ports.VerbRawBatchPut}, lease)
 	require.Empty(t, r.take())
 	for _, c := range calls {
 		ev := c.events[0]
-		require.Equal(t, &ports.RawWriteReply{ReplyHeader: ports.ReplyHeader{Fault: fault}, Of: ports.VerbRawPut}, ev.Reply)
+		require.Equal(t, &ports.RawWriteReply{Fault: fault, Of: ports.VerbRawPut}, ev.Reply)
 		require.NotSame(t, fault, ev.Reply.Region())
 		require.Equal(t, 2, ev.Lease.(ports.Metered).Expense().Shared)
 		require.Zero(t, lease.releases)
@@ -157,7 +157,7 @@ func TestKeyStaysContendedAfterARejectedWrite(t *testing.T) {
 	r, unanswered := newWritingRig(t)
 	r.finish(unanswered[1:]...)
 	r.serve(40, 40*ms)
-	busy := &ports.RawWriteReply{ReplyHeader: ports.ReplyHeader{Fault: &ports.RegionFault{Kind: ports.FaultServerIsBusy}}}
+	busy := &ports.RawWriteReply{Fault: &ports.RegionFault{Kind: ports.FaultServerIsBusy}}
 	r.admit(put("k"), time.Minute).ticket.Finish(&ports.Event{Kind: ports.EventReply, Now: r.Now(), Reply: busy})
 	r.admitMany(7, put("other"))
 	require.False(t, r.admit(put("k"), time.Minute).joined())

@@ -35,7 +35,7 @@ func (a *clientState) recordStaleEpoch(t *sim.Attempt, reply ports.Reply, f *por
 		return
 	}
 	_, known := a.stale[t.Header.Region]
-	a.addEvidence(evidence{reply: reply, finding: finding{stale: t.Header.Region}, isNew: !known})
+	a.addEvidence(evidence{reply: reply, stale: t.Header.Region, isNew: !known})
 	if !known {
 		a.stale[t.Header.Region] = staleEpoch{at: t.Client.Now(), lookups: a.lookups}
 	}

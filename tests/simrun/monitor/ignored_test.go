@@ -29,7 +29,7 @@ func (c *clientScript) answerTwo(store ports.StoreID, f *ports.RegionFault, gap 
 // An ignored rejection does not excuse one that the client has seen, at the same instant or earlier.
 func TestStaleEpochCountsIfAnyRejectionIsSeen(t *testing.T) {
 	f := &ports.RegionFault{
-		Kind: ports.FaultEpochNotMatch, Regions: []ports.Region{{RegionVersion: ports.RegionVersion{ID: 8}}},
+		Kind: ports.FaultEpochNotMatch, Regions: []ports.Region{{ID: 8}},
 	}
 	for _, gap := range []time.Duration{0, time.Microsecond} {
 		for _, ignored := range ignoredOfTwo {

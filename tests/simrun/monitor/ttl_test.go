@@ -103,7 +103,7 @@ func TestLongTxnMustSendHeartbeats(t *testing.T) {
 	other.Mutations = []ports.Mutation{{Key: []byte("b")}}
 	at := func(ms int) ports.Instant { return ports.Instant(1).Add(time.Duration(ms) * time.Millisecond) }
 	refused := &ports.PrewriteReply{Errors: []ports.KeyError{{}}}
-	elsewhere := &ports.PrewriteReply{ReplyHeader: ports.ReplyHeader{Fault: &ports.RegionFault{}}}
+	elsewhere := &ports.PrewriteReply{Fault: &ports.RegionFault{}}
 
 	d := newDisk()
 	d.Locked(&other, &ports.PrewriteReply{}, at(0))

@@ -123,7 +123,7 @@ func snapshotExists(c *caller, s *step, snap *app.Snapshot) ([]read, error) {
 	if err != nil {
 		return nil, err
 	}
-	return []read{{key: s.key(), value: value{found: found}, unseen: true}}, nil
+	return []read{{key: s.key(), found: found, unseen: true}}, nil
 }
 
 func snapshotBatchGet(c *caller, s *step, snap *app.Snapshot) ([]read, error) {

@@ -81,7 +81,7 @@ func (c *caller) getVersion(s *step) error {
 func (c *caller) exists(s *step) error {
 	found, err := c.txn.Exists(c.ctx, []byte(s.key()))
 	if err == nil {
-		c.saw([]read{{key: s.key(), value: value{found: found}, unseen: true}})
+		c.saw([]read{{key: s.key(), found: found, unseen: true}})
 	}
 	return err
 }

@@ -45,7 +45,7 @@ type unknownCall struct {
 }
 
 func runBatchScenario(seed uint64, trace io.Writer) Report {
-	s := &batchScenario{hotScenario: hotScenario{name: "batches"}}
+	s := &batchScenario{name: "batches"}
 	config := sim.Config{Seed: seed, TiKV85: onTiKV85(seed), Trace: trace}
 	if seed/hotSeeds%3 != 0 { // the other runs have only the scenario's own faults, and so larger batches
 		config.Faults = sim.AllFaults

@@ -44,7 +44,7 @@ type hotRead struct {
 }
 
 func runHotReadScenario(seed uint64, trace io.Writer) Report {
-	s := &hotReadScenario{hotScenario: hotScenario{name: "hot reads"}}
+	s := &hotReadScenario{name: "hot reads"}
 	w, err := sim.New(sim.Config{
 		Seed: seed, Faults: sim.AllFaults, TiKV85: onTiKV85(seed), Trace: trace, Reads: sim.Capacity{PerSecond: 2000},
 	})

@@ -37,7 +37,7 @@ type hotWriteScenario struct {
 }
 
 func runHotWriteScenario(seed uint64, trace io.Writer) Report {
-	s := &hotWriteScenario{hotScenario: hotScenario{name: "hot writes"}, returned: map[string]bool{}}
+	s := &hotWriteScenario{name: "hot writes", returned: map[string]bool{}}
 	w, err := sim.New(sim.Config{
 		Seed: seed, Faults: sim.AllFaults, TiKV85: onTiKV85(seed), Trace: trace, RawKeys: true,
 		Writes: sim.Capacity{PerSecond: 500},

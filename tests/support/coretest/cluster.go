@@ -57,8 +57,8 @@ func NewCluster(t *rapid.T, bounds ...string) *Cluster {
 		Knobs: &knobs, Rand: sm.NewRand(1), Codec: key.Codec{Mode: key.Raw}, Stores: smtest.Up(1), Txns: smtest.Txns{},
 	}}
 	c.Regions = []ports.Region{{
-		RegionVersion: ports.RegionVersion{ID: 1, Epoch: ports.Epoch{ConfVer: 1, Version: 1}},
-		Peers:         []ports.Peer{{ID: 1, Store: 1}}, Leader: 1,
+		ID: 1, Epoch: ports.Epoch{ConfVer: 1, Version: 1},
+		Peers: []ports.Peer{{ID: 1, Store: 1}}, Leader: 1,
 	}}
 	for _, bound := range bounds {
 		c.Split([]byte(bound))

@@ -91,7 +91,7 @@ func Always(r ports.Reply) Command { return func([]string) ports.Event { return 
 // RegionError returns a reply with a region error. The reply is a GetReply, but can answer any command, because a call
 // checks for a region error before it looks at the reply's type.
 func RegionError(f ports.RegionFault) ports.Event {
-	return Reply(&ports.GetReply{ReplyHeader: ports.ReplyHeader{Fault: &f}})
+	return Reply(&ports.GetReply{Fault: &f})
 }
 
 // SplitCache returns the region cache of [NewRunner] after a split of region 1 at a key.

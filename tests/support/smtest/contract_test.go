@@ -2,6 +2,7 @@ package smtest_test
 
 import (
 	"fmt"
+	"maps"
 	"strings"
 	"testing"
 
@@ -61,12 +62,8 @@ func (m *sampleMachine) CloneInto(dst *sampleMachine) {
 		dst.own = &inner{m.own.flag, m.own.gen}
 	}
 	dst.index, dst.labels = map[uint64]int{}, map[string]bool{}
-	for k, v := range m.index {
-		dst.index[k] = v
-	}
-	for k, v := range m.labels {
-		dst.labels[k] = v
-	}
+	maps.Copy(dst.index, m.index)
+	maps.Copy(dst.labels, m.labels)
 }
 
 func (m *sampleMachine) Fingerprint(h *sm.Hash) {
@@ -109,7 +106,7 @@ func newSampleMachine() *sampleMachine {
 		list: append(make([]inner, 0, 4), inner{gen: 9}), keys: [][]byte{[]byte("k"), nil},
 		own: &inner{gen: 5}, index: map[uint64]int{0: 3, 2: 1}, labels: map[string]bool{"x": true},
 		entry: &sm.Region{
-			Region:    ports.Region{Peers: []ports.Peer{{ID: 1}}, Down: []ports.PeerID{1}},
+			Peers: []ports.Peer{{ID: 1}}, Down: []ports.PeerID{1},
 			FailEpoch: 1,
 		},
 		borrowed: &ports.GetReply{},

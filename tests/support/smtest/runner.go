@@ -105,7 +105,7 @@ func (r *Runner) Pending() int { return len(r.sent) }
 // carries that effect's token. Lines that begin with # are comments.
 func (r *Runner) Play(script string) string {
 	var b strings.Builder
-	for _, line := range strings.Split(script, "\n") {
+	for line := range strings.SplitSeq(script, "\n") {
 		line = strings.TrimSpace(line)
 		if line == "" || strings.HasPrefix(line, "# ") {
 			continue
@@ -115,7 +115,7 @@ func (r *Runner) Play(script string) string {
 		if err != nil {
 			text = "script error: " + err.Error()
 		}
-		for _, l := range strings.Split(strings.TrimSuffix(text, "\n"), "\n") {
+		for l := range strings.SplitSeq(strings.TrimSuffix(text, "\n"), "\n") {
 			if l != "" {
 				fmt.Fprintf(&b, "  %s\n", l)
 			}

@@ -67,7 +67,7 @@ func Entry(text string) *sm.Region {
 func Up(ids ...ports.StoreID) Stores {
 	var v Stores
 	for _, id := range ids {
-		v = append(v, &sm.Store{Store: ports.Store{ID: id, Address: "store" + string(rune('0'+id%10))}})
+		v = append(v, &sm.Store{ID: id, Address: "store" + string(rune('0'+id%10))})
 	}
 	return v
 }

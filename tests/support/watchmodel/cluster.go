@@ -19,8 +19,8 @@ type region struct {
 
 func (r region) describe() ports.Region {
 	d := ports.Region{
-		RegionVersion: ports.RegionVersion{ID: r.id, Epoch: ports.Epoch{Version: r.version}},
-		Peers:         []ports.Peer{{ID: ports.PeerID(r.id), Store: r.store}},
+		ID: r.id, Epoch: ports.Epoch{Version: r.version},
+		Peers: []ports.Peer{{ID: ports.PeerID(r.id), Store: r.store}},
 	}
 	if r.start != 0 {
 		d.Range.Start = key.AppendMemcomparable(nil, []byte{r.start})

@@ -134,7 +134,7 @@ func (d *Decisions) Add(line string) error {
 		return fmt.Errorf("%w: unknown site %q", ErrDecisions, name)
 	}
 	last := -1
-	for _, word := range strings.Fields(rest) {
+	for word := range strings.FieldsSeq(rest) {
 		index, value, _ := strings.Cut(word, "=")
 		i, err1 := strconv.Atoi(index)
 		v, err2 := strconv.Atoi(value)

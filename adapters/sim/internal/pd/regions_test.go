@@ -69,8 +69,8 @@ func TestRegionsMatchPlainList(t *testing.T) {
 					continue
 				}
 				id++
-				r := ports.Region{Range: ports.KeyRange{Start: start}}
-				r.ID = id
+				r := ports.Region{Range: ports.KeyRange{Start: start},
+					ID: id}
 				if i+1 < len(bounds) {
 					r.Range.End = bounds[i+1]
 				}

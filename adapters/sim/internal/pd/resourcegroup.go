@@ -111,7 +111,7 @@ func (d *Driver) resourceGroup(name string) *resourceGroup {
 	case i >= 0:
 		return d.groups[i]
 	case name == defaultGroup:
-		g := &resourceGroup{ResourceGroup: ports.ResourceGroup{Name: name, FillRate: 1<<31 - 1, BurstLimit: -1}}
+		g := &resourceGroup{Name: name, FillRate: 1<<31 - 1, BurstLimit: -1}
 		d.groups = append(d.groups, g)
 		return g
 	}

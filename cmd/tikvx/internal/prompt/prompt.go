@@ -47,7 +47,7 @@ func NewReader(in *os.File, out io.Writer, completions func(before, partial stri
 	moji.ModifierSequenceOk = false
 	moji.AmbiguousIsWide = false
 	moji.SurrogatePairOk = true
-	return &Reader{input: input{from: in}, fd: int(in.Fd()), out: out, completions: completions}
+	return &Reader{from: in, fd: int(in.Fd()), out: out, completions: completions}
 }
 
 // ReadLine shows a prompt in ASCII, and returns the next line. The terminal is in raw mode only during the call. The
