@@ -30,7 +30,7 @@ func (f *flashback) checkFeeds(ctx context.Context) error {
 	for i := 0; i < len(feeds) && err == nil && !f.settings.ignoresFeeds; i++ {
 		err = f.checkFeed(ctx, &feeds[i])
 	}
-	if e := (*Error)(nil); errors.As(err, &e) && e.Code != ErrBlocked && e.Code != ErrTooOld {
+	if e, ok := errors.AsType[*Error](err); ok && e.Code != ErrBlocked && e.Code != ErrTooOld {
 		if f.settings.ignoresFeeds && ctx.Err() == nil { // a feed's key may lie in a region that is unavailable
 			return nil
 		}

@@ -56,8 +56,8 @@ func (f *flashback) fenceLateRegions(ctx context.Context) error {
 
 // isClosedRegion reports whether a request has failed because a flashback has closed its region.
 func isClosedRegion(err error) bool {
-	var e *Error
-	return errors.As(err, &e) && e.Fault == ports.FaultFlashbackInProgress
+	e, ok := errors.AsType[*Error](err)
+	return ok && e.Fault == ports.FaultFlashbackInProgress
 }
 
 // isPending reports whether r overlaps a range that remains in the current phase.

@@ -132,8 +132,8 @@ func withRetries(err error, runs int, last error) error {
 
 // interrupted reports whether err means that a call has timed out or was cancelled.
 func interrupted(err error) bool {
-	var e *Error
-	return errors.As(err, &e) && (e.timedOut || e.Code == ErrCancelled)
+	e, ok := errors.AsType[*Error](err)
+	return ok && (e.timedOut || e.Code == ErrCancelled)
 }
 
 // outOfTime reports whether a call's context is done, or its deadline has passed.

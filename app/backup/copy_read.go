@@ -234,7 +234,7 @@ func openReadable(dir fs.FS) (*folder, error) {
 		for _, item := range slices.Backward(list) {
 			if e, ok := parseName(item.Name()); ok && e.kind == noteKind && err != nil {
 				f, err = openFolder(notedFolder{dir, item.Name()})
-				if defect := (*FileError)(nil); errors.As(err, &defect) {
+				if defect, ok := errors.AsType[*FileError](err); ok {
 					defect.Name = item.Name()
 				}
 			}

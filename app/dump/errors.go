@@ -142,7 +142,7 @@ func (e *LoadError) Unwrap() []error {
 		return []error{e.Err}
 	}
 	partial := &app.Error{Code: app.ErrRejected, Op: "load", Outcome: app.Unknown, Text: "a part is written"}
-	if cause := (*app.Error)(nil); errors.As(e.Err, &cause) {
+	if cause, ok := errors.AsType[*app.Error](e.Err); ok {
 		partial.Code = cause.Code
 	}
 	return []error{partial, e.Err}

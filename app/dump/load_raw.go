@@ -54,7 +54,7 @@ func (l *loader) sendRaw(
 			return nil
 		}
 		mayArriveLate, again := outcomes.add(batch, err), false
-		if doubt := (*raw.InDoubtError)(nil); errors.As(err, &doubt) {
+		if doubt, ok := errors.AsType[*raw.InDoubtError](err); ok {
 			err, resends = doubt.Err, resends-1
 			fenceErr := l.fence(ctx, doubt.Late)
 			mayArriveLate, again = fenceErr != nil, fenceErr == nil && resends >= 0

@@ -68,8 +68,8 @@ func isTransient(err error) bool {
 
 // isFlashback reports whether a call has failed because a flashback has closed its region.
 func isFlashback(err error) bool {
-	var e *app.Error
-	return errors.As(err, &e) && e.Fault == ports.FaultFlashbackInProgress
+	e, ok := errors.AsType[*app.Error](err)
+	return ok && e.Fault == ports.FaultFlashbackInProgress
 }
 
 // TryAcquire is like [Acquire], but fails with [ErrHeld] if key has a live holder, and returns an error during an

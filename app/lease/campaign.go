@@ -207,8 +207,8 @@ func (c *campaign) attempt(ctx context.Context) (*Lease, error) {
 
 // awaitedLock reports whether a call has failed while it waited for the lock of another transaction.
 func awaitedLock(err error) bool {
-	var e *app.Error
-	return errors.As(err, &e) && e.Awaited.Holder != 0
+	e, ok := errors.AsType[*app.Error](err)
+	return ok && e.Awaited.Holder != 0
 }
 
 // cleanUp ends a campaign. It deletes a record that the campaign may have left, in the background.

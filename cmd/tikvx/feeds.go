@@ -16,7 +16,7 @@ func addIgnoreFeeds(cmd *cobra.Command, ignores *bool) {
 
 // noteBlockingFeed names the feed that has blocked a restore, if err has one.
 func (t *target) noteBlockingFeed(err error, keys *keyFlags) {
-	if e := (*tikvx.Error)(nil); errors.As(err, &e) && e.Code == tikvx.ErrBlocked && e.Key != nil {
+	if e, ok := errors.AsType[*tikvx.Error](err); ok && e.Code == tikvx.ErrBlocked && e.Key != nil {
 		t.note("the key of the feed is %s", keys.quote(e.Key))
 	}
 }

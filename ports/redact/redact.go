@@ -16,7 +16,7 @@ const Placeholder = "[secret not shown]"
 
 // PathError returns err. If that is an [fs.PathError] whose path contains a secret, it replaces the path first.
 func PathError(err error) error {
-	if e := (*fs.PathError)(nil); errors.As(err, &e) && HasSecret(e.Path) {
+	if e, ok := errors.AsType[*fs.PathError](err); ok && HasSecret(e.Path) {
 		e.Path = "[a key or certificate in place of a file name]"
 	}
 	return err

@@ -73,7 +73,7 @@ func meaningOf(err error, targets []error) string {
 			facts = append(facts, target)
 		}
 	}
-	if e := (*app.Error)(nil); errors.As(err, &e) { // the label of metrics
+	if e, ok := errors.AsType[*app.Error](err); ok { // the label of metrics
 		facts = append(facts, e.Code, "of another call", e.Op == "other")
 	}
 	for _, target := range []any{

@@ -112,8 +112,8 @@ func includesFlushes(call app.CallEnd) bool {
 
 // timedOut reports whether a store's error message mentions a timeout.
 func timedOut(err error) bool {
-	var e *app.Error
-	return errors.As(err, &e) && strings.Contains(strings.ToLower(e.Detail), "timeout")
+	e, ok := errors.AsType[*app.Error](err)
+	return ok && strings.Contains(strings.ToLower(e.Detail), "timeout")
 }
 
 // runsFunction reports whether op runs an application function that makes nested calls.

@@ -147,13 +147,13 @@ func (e *serviceError) kind() failureKind {
 
 // isExpiredToken reports whether a request's error says that its session token has expired.
 func isExpiredToken(err error) bool {
-	var answer *serviceError
-	return errors.As(err, &answer) && (answer.code == "ExpiredToken" || answer.code == "TokenRefreshRequired")
+	answer, ok := errors.AsType[*serviceError](err)
+	return ok && (answer.code == "ExpiredToken" || answer.code == "TokenRefreshRequired")
 }
 
 // mayRejectHeader reports whether a request's error may mean that the service lacks one of its headers.
 func mayRejectHeader(err error) bool {
-	var answer *serviceError
-	return errors.As(err, &answer) && answer.kind() == permanent &&
+	answer, ok := errors.AsType[*serviceError](err)
+	return ok && answer.kind() == permanent &&
 		(answer.status == http.StatusBadRequest || answer.status == http.StatusNotImplemented)
 }
