@@ -108,6 +108,9 @@ func TestSingleKeysAreReadWithGet(t *testing.T) {
 		w.NoErr(errorOf(full.Get(w.ctx, w.snapshot(), emails.Key("x"))))
 		w.do(get(full, emails.Key("x")), count)
 		require.Zero(w, batchGets)
+
+		// The entry and its record would be read at different instants.
+		require.ErrorIs(w, errorOf(full.Get(w.ctx, w.db.SnapshotAt(ports.MaxTimestamp), emails.Key("x"))), app.ErrMisuse)
 	})
 }
 
