@@ -42,7 +42,7 @@ func (s *store) admitGet(hdr *ports.Header, g *get, m *member) (t Ticket, joined
 	now, c := s.merger.timers.Now(), classOf(hdr, g.cf)
 	s.mu.Lock()
 	key, allowed := s.chooseLane(hdr.Region.ID, g)
-	room := s.maxGets(key.region)
+	room := min(maxGets, maxValueBytes/max(*s.valueSize(key.region), 1))
 	wait := s.latency.maxReadWait(now, s.lanes[key].unanswered, m.deadline.Sub(now))
 	if !allowed || room < 2 {
 		wait = 0
@@ -57,15 +57,6 @@ func (s *store) admitGet(hdr *ports.Header, g *get, m *member) (t Ticket, joined
 	b.ts = max(b.ts, g.ts)
 	s.unlockAndSendIf(len(b.members) >= room || len(b.memory) >= maxKeyBytes, b, now)
 	return Ticket{}, true
-}
-
-// maxGets returns the number of gets in a full batch of a region.
-func (s *store) maxGets(region ports.RegionID) int {
-	fitting := maxValueBytes / max(*s.valueSize(region), 1)
-	if s.latency.isShort() {
-		return min(fitting, maxMembers)
-	}
-	return min(fitting, longLane)
 }
 
 // chooseLane returns the lane of a get, and whether the get may be merged. It pays off the debts.

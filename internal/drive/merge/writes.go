@@ -35,7 +35,7 @@ func (s *store) admitWrite(hdr *ports.Header, w *raw.Write, m *member) (t Ticket
 		return t, false
 	}
 	b.writes.Add(w, m.deadline)
-	s.unlockAndSendIf(len(b.members) == maxMembers || b.writes.Full(), b, now)
+	s.unlockAndSendIf(len(b.members) == maxWrites || b.writes.Full(), b, now)
 	return t, true
 }
 

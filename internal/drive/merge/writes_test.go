@@ -67,7 +67,7 @@ func TestWritesShareTheReplyAndItsExpense(t *testing.T) {
 
 func TestFullBatchOfWritesLeavesAtOnce(t *testing.T) {
 	r, _ := newWritingRig(t)
-	r.admitMany(maxMembers-1, put("hot"))
+	r.admitMany(maxWrites-1, put("hot"))
 	require.Empty(t, r.take())
 	r.admitMany(1, put("hot"))
 	sent := r.take()
