@@ -130,7 +130,7 @@ func (p *people) page(ctx context.Context, s *tikvx.Snapshot, city tikvx.KeyRang
 
 func (p *people) pageByHand(ctx context.Context, s *tikvx.Snapshot, city tikvx.KeyRange) ([]person, error) {
 	var keys [][]byte
-	for entry, err := range s.Scan(ctx, city, tikvx.Limit(pageSize)) {
+	for entry, err := range s.Scan(ctx, tikvx.Within(city), tikvx.Limit(pageSize)) {
 		if err != nil {
 			return nil, err
 		}
