@@ -116,6 +116,3 @@ func TestFirstGRPCStreamIsTheBatchStream(t *testing.T) {
 	exchange(first)
 	require.Greater(t, p.Load(), counted)
 }
-
-//go:fix inline
-func ptr(b []byte) *[]byte { return new(b) }
