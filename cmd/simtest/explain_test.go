@@ -79,7 +79,10 @@ func TestRelayEmptiesAPipeThatStaysOpen(t *testing.T) {
 	_, err = w.WriteString("FAIL\n")
 	require.NoError(t, err)
 	require.NoError(t, r.SetReadDeadline(time.Now()), "the relay has fallen behind")
-	var out strings.Builder
-	relay(&out, r)()
-	require.Equal(t, "FAIL\n", out.String())
+	out, to := io.Pipe()
+	defer relay(to, r)() // only after the read, because it would replace the deadline of the relay's last read
+	text := make([]byte, 16)
+	n, err := out.Read(text)
+	require.NoError(t, err)
+	require.Equal(t, "FAIL\n", string(text[:n]))
 }
