@@ -52,13 +52,13 @@ const (
 	InsertUnchanged
 )
 
-var refusals = [...]string{
-	"accepted", "empty key", "key too large", "empty value", "entry too large", "transaction too large",
-	"key exists", "savepoint gone", "not written", "inserted and unchanged",
-}
-
 // String implements [fmt.Stringer].
-func (r Refusal) String() string { return enum.Name(r, "Refusal", refusals[:]) }
+func (r Refusal) String() string {
+	return enum.Name(r, "Refusal", []string{
+		"accepted", "empty key", "key too large", "empty value", "entry too large", "transaction too large",
+		"key exists", "savepoint gone", "not written", "inserted and unchanged",
+	})
+}
 
 // State is the state of a key in a buffer.
 type State uint8
@@ -71,10 +71,10 @@ const (
 	Deleted
 )
 
-var states = [...]string{"absent", "present", "deleted"}
-
 // String implements [fmt.Stringer].
-func (s State) String() string { return enum.Name(s, "State", states[:]) }
+func (s State) String() string {
+	return enum.Name(s, "State", []string{"absent", "present", "deleted"})
+}
 
 // Buffer is the ordered write buffer of one transaction. It is not safe for concurrent use, except that read-only calls
 // may run concurrently. Views are safe for concurrent use. The zero Buffer is empty and has no limits.

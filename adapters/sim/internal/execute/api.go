@@ -32,7 +32,8 @@ const (
 
 // String returns TiKV's name for the configuration, or "any".
 func (a API) String() string {
-	return enum.Name(a, "API", []string{APIAny: "any", APIV1: "V1", APIV1TTL: "V1ttl", APIV2: "V2"})
+	names := [APIs]string{APIAny: "any", APIV1: "V1", APIV1TTL: "V1ttl", APIV2: "V2"}
+	return enum.Name(a, "API", names[:])
 }
 
 // rejectIfUnsupported sets an error in b if the API configuration does not allow the request, and reports whether it

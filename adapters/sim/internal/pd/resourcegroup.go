@@ -26,9 +26,8 @@ const (
 
 // String implements [fmt.Stringer].
 func (r QuotaRule) String() string {
-	return enum.Name(r, "QuotaRule", []string{
-		QuotaEven: "even", QuotaByRequests: "by requests", QuotaByDemand: "by demand",
-	})
+	names := [QuotaRules]string{QuotaEven: "even", QuotaByRequests: "by requests", QuotaByDemand: "by demand"}
+	return enum.Name(r, "QuotaRule", names[:])
 }
 
 // resourceManager is the state of PD's resource manager. In the simulator, resource groups are cluster-wide.

@@ -38,7 +38,10 @@ const (
 )
 
 // String returns the word for the action in a script.
-func (a Action) String() string { return enum.Name(a, "Action", actionNames[:]) }
+func (a Action) String() string {
+	names := actionNames
+	return enum.Name(a, "Action", names[:])
+}
 
 var actionNames = [numActions]string{
 	"lose-request", "lose-reply", "busy", "crash", "hang", "transfer", "merge", "move-peer", "isolate",
