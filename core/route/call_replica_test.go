@@ -80,6 +80,24 @@ func TestReplicaReadSaysNothingAboutTheLeader(t *testing.T) {
 	require.Equal(t, sm.FailCancelled, p.call.Result().Failure.Code)
 }
 
+// A healthy store may need longer than the application's limit, so that timeout is reported to no cache.
+func TestAttemptTimeoutOfTheApplicationBlamesNoStore(t *testing.T) {
+	for _, end := range []ports.Event{
+		{Kind: ports.EventLost, Cause: ports.Cause{Kind: ports.CauseTimeout}},
+		coretest.RegionError(ports.RegionFault{Kind: ports.FaultServerIsBusy, Deadline: true}),
+	} {
+		const limit = 20 * time.Millisecond
+		p := &parent{spec: readSpec()}
+		p.spec.Attributes.Replicas = &ports.Replicas{Policy: ports.ReplicaFollower, AttemptTimeout: limit}
+		r := smtest.NewRunner(p)
+		rawEnv(r)
+		r.Env.Regions, r.Env.Stores = smtest.Regions{smtest.Entry("2:1.1 [a,z) 21@1* 22@2")}, smtest.Up(1, 2)
+		require.Equal(t, "send to 22@2", feedAndSummarize(r, ports.Event{Kind: ports.EventStart}))
+		r.Now = r.Now.Add(limit)
+		require.Equal(t, "send to 21@1", feedAndSummarize(r, end))
+	}
+}
+
 func TestUnimplementedReplicaReadFallsBackToLeader(t *testing.T) {
 	p := &parent{spec: readSpec()}
 	p.spec.Attributes.Replicas = &ports.Replicas{Policy: ports.ReplicaFollower}

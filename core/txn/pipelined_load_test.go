@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx/core/buffer"
+	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
 	"github.com/tikvx/tikvx/tests/support/coretest"
 	"github.com/tikvx/tikvx/tests/support/smtest"
@@ -107,4 +108,23 @@ func TestLoadKeepsMachineContract(t *testing.T) {
 			require.NotEmpty(t, l.String())
 		})
 	}
+}
+
+// No store detects a deadlock between a flush and a pessimistic transaction. The flush therefore fails at the first
+// status check after five seconds.
+func TestFlushWaitsFiveSecondsForAPessimisticLock(t *testing.T) {
+	l, r := newLoad(loadParams())
+	respond := func(command, args string) { r.Script(t, fmt.Sprintf("%s #%d %s", command, r.Pending(), args)) }
+	r.Script(t, "start\nflush put a 1")
+	for {
+		respond("flushed", "locked a<p@T900,pessimistic")
+		respond("present", "T1000")
+		respond("status", "alive 60000")
+		if r.Now.Sub(began) >= 5*time.Second {
+			break
+		}
+		require.False(t, l.failure.Failed(), r.Now)
+		respond("timer", "")
+	}
+	require.Equal(t, sm.FailConflict, l.failure.Code)
 }

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx/core/key"
@@ -48,6 +49,11 @@ func (m *claimant) String() string       { return "claimant" }
 // withSlots runs a test in virtual time, on a store that responds after a millisecond. It checks that the limit holds,
 // and that nothing is left of the claims.
 func withSlots(t *testing.T, slots int, test func(t *testing.T, d *Driver, pool *Pool[claimant])) {
+	withSlotsAndResults(t, slots, request.reply, test)
+}
+
+// withSlotsAndResults is like withSlots, but end posts the result of each request.
+func withSlotsAndResults(t *testing.T, slots int, end func(request), test func(*testing.T, *Driver, *Pool[claimant])) {
 	synctest.Test(t, func(t *testing.T) {
 		var inFlight atomic.Int32
 		var exceeded atomic.Bool
@@ -57,7 +63,7 @@ func withSlots(t *testing.T, slots int, test func(t *testing.T, d *Driver, pool 
 			}
 			time.AfterFunc(time.Millisecond, func() {
 				inFlight.Add(-1)
-				r.reply()
+				end(r)
 			})
 		}}
 		knobs := sm.DefaultKnobs()
@@ -95,6 +101,25 @@ func TestSlotsSurviveConcurrentCancelsAndDeadlines(t *testing.T) {
 			require.True(t, served[i], "a caller without a deadline")
 		}
 	})
+}
+
+func TestRequestWithoutAResponseFreesItsSlot(t *testing.T) {
+	for _, kind := range []ports.EventKind{ports.EventLost, ports.EventUnsent} {
+		fail := func(r request) {
+			r.sink.Post(ports.Event{Kind: kind, Tok: r.tok, Cause: ports.Cause{Kind: ports.CauseConnection}})
+		}
+		withSlotsAndResults(t, 1, fail, func(t *testing.T, d *Driver, pool *Pool[claimant]) {
+			for range 2 {
+				o := pool.Op()
+				o.Machine = claimant{deadline: d.Now().Add(time.Second)}
+				err := o.Run(t.Context())
+				sent := o.Machine.sent
+				o.Release()
+				assert.NoError(t, err)
+				assert.True(t, sent, kind)
+			}
+		})
+	}
 }
 
 // The caller of the first operation makes another call before it resumes or releases that operation.

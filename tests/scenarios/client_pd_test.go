@@ -86,6 +86,20 @@ func TestClockIntervalBoundsTheAgeOfTheNewestTimestamp(t *testing.T) {
 	}
 }
 
+// An idle client's newest timestamp plus its age is PD's time, apart from the network's latency.
+func TestHealthEstimatesTheCurrentTimestamp(t *testing.T) {
+	t.Parallel()
+	runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, task *sim.Task, _ *sim.World) {
+		for _, idle := range []time.Duration{time.Second, 7 * time.Second, time.Minute} {
+			task.Sleep(idle)
+			h := db.Health()
+			now, err := db.Timestamp(ctx)
+			require.NoError(t, err)
+			require.WithinDuration(t, now.Time(), h.Timestamp.Time().Add(h.Age), 100*time.Millisecond)
+		}
+	})
+}
+
 // While the breaker is open, cached regions are served, and the error of other calls names the breaker.
 func TestCircuitBreakerSparesAFailingPD(t *testing.T) {
 	t.Parallel()

@@ -369,6 +369,31 @@ func TestLostCommitIsRetriedInTheBackground(t *testing.T) {
 	}
 }
 
+// A two-phase commit retries its primary for five seconds after its caller's deadline. It finishes if the outage ends
+// within that time. Otherwise it sends nothing more, and leaves its locks to expire.
+func TestCommitIsRetriedForFiveSecondsAfterItsDeadline(t *testing.T) {
+	t.Parallel()
+	for outage, locksLeft := range map[time.Duration]int{4 * time.Second: 0, 5 * time.Second: 2} {
+		runWithHolder(t, nil, func(_ context.Context, h *holderTest) error {
+			const timeout = 300 * time.Millisecond
+			limited, cancel := embed.Context(h.w, timeout)
+			defer cancel()
+			end := h.w.Now().Add(timeout + outage)
+			intercept(h.w, "holder", ports.VerbCommit, func(x *sim.Exchange) {
+				if h.w.Now() < end {
+					x.Fail(ports.CauseConnection)
+				}
+			})
+			err := h.holder.Update(limited, func(_ context.Context, tx *app.Txn) error { return putPairs(tx, "a=1", "z=1") })
+			h.task.Sleep(time.Minute)
+			if locks := len(h.w.Locks()); app.OutcomeOf(err) != app.Unknown || locks != locksLeft {
+				return fmt.Errorf("an outage of %v leaves %d locks, after the result %w", outage, locks, err)
+			}
+			return nil
+		})
+	}
+}
+
 // checkUnknownCommitCleanup runs a commit whose outcome the script makes unknown, and checks that its locks are gone
 // after three seconds.
 func checkUnknownCommitCleanup(t *testing.T, script string, opts ...app.ClientOption) {
