@@ -122,6 +122,20 @@ func TestMergeIsRolledBack(t *testing.T) {
 	require.Nil(t, s.await(s.send(put("a", "1"))).Reply.Region())
 }
 
+// A flashback does not change its region's epoch. If the merge went on, the merged region could get two of its locks.
+func TestMergeIsRolledBackIfAFlashbackLocksItsTarget(t *testing.T) {
+	s := newHarness(t, Config{Chooser: Boring{}, Splits: [][]byte{[]byte("m")}})
+	target, source := s.w.regions.Ordered[0], s.w.regions.Ordered[1]
+	old := s.write("a", "old")
+	require.True(t, s.w.Merge(source.ID, target.ID))
+	prepare := &ports.PrepareFlashbackToVersionRequest{StartTS: s.w.pd.Allocate(), Version: old}
+	require.Equal(t, ports.FaultNone, errorKind(s.call(prepare)))
+	require.NotNil(t, source.Merging)
+	s.drain()
+	require.Nil(t, source.Merging)
+	require.Len(t, s.w.regions.Ordered, 2)
+}
+
 // Each step of a merge needs a live leader.
 func TestMergeWaitsForLeaders(t *testing.T) {
 	for _, rolled := range []bool{true, false} {

@@ -69,6 +69,26 @@ func TestRangeJobClipsRequestsToRegions(t *testing.T) {
 	smtest.Contract(t, m)
 }
 
+// Two regions are merged after the first was prepared. A request for only the rest of the merged region would write a
+// second lock, which the end of the flashback would not remove.
+func TestFlashbackPreparesAMergedRegionAsAWhole(t *testing.T) {
+	all := ports.KeyRange{Start: []byte("a"), End: []byte("z")}
+	m := &admin.RangeJob{}
+	m.Init(admin.RangeSpec{
+		Verb: ports.VerbPrepareFlashbackToVersion, Range: all, Whole: true, Bounds: all, Workers: 1, Patience: time.Minute,
+		Deadline: ports.Never,
+	})
+	r := coretest.NewRunner(m)
+	r.Define(map[string]coretest.Command{"prepared": coretest.Always(&ports.RangeReply{})})
+	r.Env.Regions = coretest.Cache("1:1.1 [a,m) 11@1*", "2:1.1 [m,z) 21@2*")
+	require.Contains(t, r.Script(t, "start"), `Range:["a","m")`)
+	r.Env.Regions = coretest.Cache("2:3.1 [a,z) 21@2*")
+	require.Contains(t, r.Script(t, "prepared #1"), `Range:["a","z")`)
+	r.Script(t, "prepared #2")
+	require.True(t, m.Done())
+	require.Empty(t, m.Rest())
+}
+
 // A region's checksum is added once, and only if its reply has no error.
 func TestChecksumsAreAddedUp(t *testing.T) {
 	m := &admin.RangeJob{}

@@ -65,22 +65,18 @@ func TestFeedLeavesAWrongServer(t *testing.T) {
 	}
 }
 
-// After a GOAWAY the open streams continue, while gRPC dials again for new ones.
-func TestWorkingStreamsDoNotHideAStalledRedial(t *testing.T) {
+// requireCallsAfter makes every kind of call while the faults happen, and for recoveryTime after faults has returned.
+// Each call must then succeed, and the services must advance.
+func requireCallsAfter(t *testing.T, faults func(*site)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, sim.Config{API: sim.APIV2})
 		db := s.open(t, tikvx.WithKeyspace("DEFAULT"))
-		calls := s.callsOf(startApplication(t, db))
+		a := startApplication(t, db)
+		calls := s.callsOf(a)
 		stop := keepCalling(t, db, calls, 4*time.Second, time.Second)
 		time.Sleep(2 * time.Second)
-		for _, p := range s.stores {
-			end := s.redirect(p, redirect{to: p, dials: math.MaxInt, prepare: func(c *podConn) { c.in.silence() }})
-			time.AfterFunc(5*time.Second, end)
-			for _, c := range s.connsOf(p) {
-				c.goAway()
-			}
-		}
-		time.Sleep(recoveryTime)
+		faults(s)
+		a.requireProgress(recoveryTime)
 		stop()
 		for _, c := range calls {
 			require.NoError(t, c.within(t.Context(), db, callLimit), c.name)
@@ -88,29 +84,68 @@ func TestWorkingStreamsDoNotHideAStalledRedial(t *testing.T) {
 	})
 }
 
-// After a GOAWAY no health check reaches the feeds' socket. It loses the registrations that follow a split, while the
-// resolved timestamps of another region keep arriving.
-func TestFeedLeavesADrainingSocketThatLosesRegistrations(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newSite(t, sim.Config{})
-		db := s.open(t)
-		split := func(key string) {
-			_, err := db.Admin().SplitRegions(t.Context(), [][]byte{[]byte(key)})
-			require.NoError(t, err)
+// After a GOAWAY the open streams continue, while gRPC dials again for new ones.
+func TestWorkingStreamsDoNotHideAStalledRedial(t *testing.T) {
+	requireCallsAfter(t, func(s *site) {
+		for _, p := range s.stores {
+			end := s.redirect(p, redirect{to: p, dials: math.MaxInt, prepare: func(c *podConn) { c.in.silence() }})
+			time.AfterFunc(5*time.Second, end)
+			for _, c := range s.connsOf(p) {
+				c.goAway()
+			}
 		}
-		split(shards[1])
-		a := startApplication(t, db)
-		conns := s.connsOf(s.stores[0])
-		feeds := conns[len(conns)-1]
-		time.Sleep(10 * time.Second) // a health check follows the first registrations
-		feeds.goAway()
-		a.requireProgress(15 * time.Second)
-		require.True(t, slices.Contains(s.connsOf(s.stores[0]), feeds), "a GOAWAY alone ends no feed")
-		feeds.out.silence()
-		split(shards[2])
-		time.Sleep(time.Second)
-		a.requireProgress(recoveryTime)
 	})
+}
+
+// After a GOAWAY the timestamps still arrive from PD's leader, while all other calls go to a server that hangs.
+func TestTimestampsDoNotHideAPDConnectionThatHangs(t *testing.T) {
+	requireCallsAfter(t, func(s *site) {
+		end := s.redirect(s.members[0], redirect{to: s.mute, dials: math.MaxInt})
+		for _, c := range s.connsOf(s.members[0]) {
+			c.goAway()
+		}
+		time.Sleep(2 * time.Second)
+		end()
+	})
+}
+
+func TestClientRecoversAfterAllStoresLedToAnotherCluster(t *testing.T) {
+	requireCallsAfter(t, func(s *site) {
+		var ends []func()
+		for i, p := range s.stores {
+			ends = append(ends, s.misdirect(s.other.stores[i], p))
+		}
+		time.Sleep(12 * time.Second)
+		inTurn(ends)()
+	})
+}
+
+// The feeds' socket loses the registrations that follow a split, while the resolved timestamps of another region keep
+// arriving. After a GOAWAY, no health check reaches that socket either.
+func TestFeedLeavesASocketThatLosesRegistrations(t *testing.T) {
+	for name, draining := range map[string]bool{"open": false, "draining": true} {
+		onSite(t, name, func(t *testing.T, s *site) {
+			db := s.open(t)
+			split := func(key string) {
+				_, err := db.Admin().SplitRegions(t.Context(), [][]byte{[]byte(key)})
+				require.NoError(t, err)
+			}
+			split(shards[1])
+			a := startApplication(t, db)
+			conns := s.connsOf(s.stores[0])
+			feeds := conns[len(conns)-1]
+			time.Sleep(10 * time.Second) // a health check follows the first registrations
+			if draining {
+				feeds.goAway()
+				a.requireProgress(15 * time.Second)
+				require.True(t, slices.Contains(s.connsOf(s.stores[0]), feeds), "a GOAWAY alone ends no feed")
+			}
+			feeds.out.silence()
+			split(shards[2])
+			time.Sleep(time.Second)
+			a.requireProgress(recoveryTime)
+		})
+	}
 }
 
 // A direct call is not retried, so it must not be the first to notice a fault that has ended.

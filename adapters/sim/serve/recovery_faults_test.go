@@ -18,9 +18,10 @@ import (
 type site struct {
 	*deployment
 	other *deployment
-	// service is a healthy gRPC server that is neither TiKV nor PD. notTiKV lists it and the other such servers.
-	service *pod
-	notTiKV []*pod
+	// service is a healthy gRPC server that is neither TiKV nor PD, and mute is one that responds to no call. notTiKV
+	// lists them and the other such servers.
+	service, mute *pod
+	notTiKV       []*pod
 }
 
 func newSite(t *testing.T, config sim.Config) *site {
@@ -28,7 +29,8 @@ func newSite(t *testing.T, config sim.Config) *site {
 	s := &site{deployment: deploy(t, n, config), service: otherService(t, n, healthpb.HealthCheckResponse_SERVING)}
 	s.other = deploy(t, n, sim.Config{ClusterID: 77})
 	unhealthy := otherService(t, n, healthpb.HealthCheckResponse_NOT_SERVING)
-	s.notTiKV = []*pod{s.service, unhealthy, mutePod(t, n), webPod(t, n)}
+	s.mute = mutePod(t, n)
+	s.notTiKV = []*pod{s.service, unhealthy, s.mute, webPod(t, n)}
 	return s
 }
 

@@ -48,18 +48,6 @@ func TestClientRecovers(t *testing.T) {
 	}
 }
 
-// Each of these seeds has found a defect that few others reach.
-func TestClientRecoversFromRareFaults(t *testing.T) {
-	seeds := map[string]uint64{"a feed's registrations are lost": 979}
-	if !testing.Short() {
-		seeds["all stores lead to another cluster"] = 858
-		seeds["only timestamps reach PD's leader"] = 892
-	}
-	for name, seed := range seeds {
-		t.Run(name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { checkRecovery(t, seed) }) })
-	}
-}
-
 func checkRecovery(t *testing.T, seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 0))
 	released := r.IntN(2) == 0
