@@ -77,6 +77,28 @@ func TestReadingAheadLeavesTheDiskToTheOutput(t *testing.T) {
 	require.Empty(t, simtest.Try(t, sim.Config{Splits: bytes.Fields([]byte("1 2"))}, 1, test).Failures)
 }
 
+// Whether a further reader starts must not be left to a select, or a simulated run would not repeat.
+func TestNoReaderStartsAfterAFailure(t *testing.T) {
+	test := func(w *simtest.World, db *app.Client) {
+		var scans atomic.Int64
+		regions := Regions{
+			Client: db, Admin: db.Admin(), Readers: 3,
+			Retry: func(_ context.Context, read func() error) error { return read() },
+			Scan: func(context.Context, ...app.ScanOption) iter.Seq2[app.KV, error] {
+				scans.Add(1)
+				time.Sleep(time.Second) // virtual time
+				return func(yield func(app.KV, error) bool) { yield(app.KV{}, app.ErrTooOld) }
+			},
+		}
+		stream := regions.Stream(w.Context())
+		_, err := stream.Next()
+		stream.Close()
+		require.ErrorIs(w, err, app.ErrTooOld)
+		require.EqualValues(w, regions.Readers, scans.Load())
+	}
+	require.Empty(t, simtest.Try(t, sim.Config{Splits: bytes.Fields([]byte("1 2 3 4 5 6"))}, 1, test).Failures)
+}
+
 func TestWarningDoesNotWaitForABlockedLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db, _, err := embed.Open(sim.Config{})
