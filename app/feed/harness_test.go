@@ -3,7 +3,6 @@ package feed_test
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"strconv"
 	"strings"
@@ -18,28 +17,18 @@ import (
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/feed"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/support/feedmodel"
 )
 
+// The tests share their feed with the model.
 var (
-	orders   = app.PrefixRange([]byte("order/"))
-	feedKey  = []byte("feed/count")
-	countKey = []byte("count")
+	orders, orderKey = feedmodel.Orders, feedmodel.OrderKey
+	feedKey, runFor  = feedmodel.FeedKey, feedmodel.RunFor
+	number           = feedmodel.Number
 
+	countKey  = []byte("count")
 	errBroken = errors.New("broken")
 )
-
-func orderKey(i int) []byte { return fmt.Appendf(nil, "order/%05d", i) }
-
-// number reads a decimal number, which is 0 for an absent key.
-func number(ctx context.Context, r app.Reader, key []byte) (int, error) {
-	value, err := r.Get(ctx, key)
-	if errors.Is(err, app.ErrNotFound) {
-		return 0, nil
-	} else if err != nil {
-		return 0, err
-	}
-	return strconv.Atoi(string(value))
-}
 
 func add(ctx context.Context, tx *app.Txn, key []byte, delta int) error {
 	n, err := number(ctx, tx, key)
@@ -47,17 +36,6 @@ func add(ctx context.Context, tx *app.Txn, key []byte, delta int) error {
 		return err
 	}
 	return tx.Put(key, []byte(strconv.Itoa(n+delta)))
-}
-
-// runFor runs a feed of the orders for a span of virtual time. It returns nil if the feed has run until the end.
-func runFor(ctx context.Context, db *app.Client, apply feed.Apply, opts feed.Options, d time.Duration) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	defer time.AfterFunc(d, cancel).Stop()
-	if err := feed.Run(ctx, db, feedKey, orders, apply, opts); !errors.Is(err, app.ErrCancelled) {
-		return err
-	}
-	return nil
 }
 
 // service is a feed that counts the changes of the orders.

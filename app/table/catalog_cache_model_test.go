@@ -14,12 +14,15 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/table"
+	"github.com/tikvx/tikvx/tests/support/tablemodel"
 )
 
 // fleet runs the processes of two releases, with and without a cached catalog. They are busy only around the operator's
 // steps, where a second matters.
 type fleet struct {
-	deployment
+	world
+	// Kind describes the new release, with a cache.
+	tablemodel.Kind
 	// old is the release without indexes, and next the one with both. Neither uses a cache.
 	old, next recs
 	// busyUntil is when the processes rest. isStopped keeps them from starting calls, and running counts their calls.
@@ -39,13 +42,13 @@ const restoringKey = "restoring"
 // table is declared with New or with Define.
 func TestCachedCatalogsUnderFaults(t *testing.T) {
 	simtest.Check(t, sim.Config{}, inWorld(func(w world) {
-		f := &fleet{world: w, kind: kinds[0], old: bare, next: full}
+		f := &fleet{world: w, Kind: tablemodel.Kinds[0], old: bare, next: full}
 		if w.Seed()%2 == 1 {
-			f.records, f.sorted, f.unique = userIDs, userCities, userEmails
+			f.Records, f.Sorted, f.Unique = userIDs, userCities, userEmails
 			f.old = define[rec]()
 			f.next = define[rec](table.On(userCities, "City"), table.UniqueOn(userEmails, "Email").OmitZero())
 		}
-		f.table = f.next.WithCachedCatalog()
+		f.Table = f.next.WithCachedCatalog()
 		f.run()
 	}))
 }
@@ -54,7 +57,7 @@ func (f *fleet) run() {
 	var points [][2]job
 	for _, release := range []recs{f.old, f.next} {
 		f.NoErr(f.build(release))
-		f.do(saveWithCopy(release, rec{ID: fmt.Sprint(len(points)), City: "c0"}))
+		f.do(tablemodel.SaveWithCopy(release, rec{ID: fmt.Sprint(len(points)), City: "c0"}))
 		load, flashback := f.restorePoint(allTables)
 		points = append(points, [2]job{load, flashback})
 	}
@@ -66,12 +69,12 @@ func (f *fleet) run() {
 	})
 	f.busyUntil.Store(new(time.Now()))
 	f.inDoubtUntil.Store(new(time.Now()))
-	for i, release := range []recs{f.old.WithCachedCatalog(), f.next, f.table} {
+	for i, release := range []recs{f.old.WithCachedCatalog(), f.next, f.Table} {
 		f.keepBusy(fmt.Sprint("writer", i), func(ctx context.Context, db *app.Client) error {
 			return f.write(ctx, db, release)
 		})
 	}
-	f.keepBusy("reader", func(ctx context.Context, db *app.Client) error { return db.View(ctx, f.read) })
+	f.keepBusy("reader", func(ctx context.Context, db *app.Client) error { return f.Read(ctx, f.World, db) })
 	f.Go("operator", func(ctx context.Context) error {
 		for range 4 {
 			f.busyUntil.Store(new(time.Now().Add(3 * time.Second)))
@@ -91,7 +94,7 @@ func (f *fleet) run() {
 		return nil
 	})
 	f.WaitFor(15*time.Second, 30*time.Minute)
-	f.finishBuild()
+	f.FinishBuild(f.World, f.db)
 }
 
 // keepBusy starts a client that repeats a call while the fleet is busy.
@@ -120,9 +123,10 @@ func (f *fleet) keepBusy(name string, call job) {
 // write is mostly quick, so that the writer has a cached catalog when the operator acts.
 func (f *fleet) write(ctx context.Context, db *app.Client, t recs) error {
 	if f.Choose(8) == 1 {
-		return f.deployment.write(ctx, db, t)
+		return f.Write(ctx, f.World, db, t)
 	}
-	return db.Update(ctx, saveWithCopy(t, rec{ID: fmt.Sprint(f.Choose(deployedRecords)), City: f.text("c", 3)}))
+	r := rec{ID: fmt.Sprint(f.Choose(tablemodel.MaxRecords)), City: fmt.Sprint("c", f.Choose(3))}
+	return db.Update(ctx, tablemodel.SaveWithCopy(t, r))
 }
 
 // restore stops the fleet, as the manual demands, and starts it again as soon as a load or a flashback has ended.

@@ -2,14 +2,11 @@ package table_test
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
 	"iter"
-	"maps"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -19,86 +16,38 @@ import (
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/table"
 	"github.com/tikvx/tikvx/app/tuple"
+	"github.com/tikvx/tikvx/tests/support/tablemodel"
 )
 
 var protocols = flag.Bool("protocols", false, "run the large searches, and those for the planted mistakes")
 
-type rec struct {
-	ID, Email, City string
-	N               int
-}
+// The tests share their tables with the model of a deployment.
+type (
+	rec     = tablemodel.Record
+	recs    = tablemodel.Table
+	txnFunc = tablemodel.TxnFunc
+)
 
 var (
-	ids    = tuple.Of1[string](tuple.New("rec"))
-	emails = tuple.Of1[string](tuple.New("email"))
-	cities = tuple.Of1[string](tuple.New("city"))
+	ids, emails, cities = tablemodel.IDs, tablemodel.Emails, tablemodel.Cities
+	tags, aliases       = tablemodel.Tags, tablemodel.Aliases
+	byCity, byEmail     = tablemodel.ByCity, tablemodel.ByEmail
+	byTag, byAlias      = tablemodel.ByTag, tablemodel.ByAlias
 
 	catalogKey = tuple.Space(ids).Key()
 
-	byCity  = table.Sorted(tuple.Space(cities), func(r rec) []byte { return cities.Key(r.City) })
-	byEmail = table.Unique(tuple.Space(emails), func(r rec) []byte {
-		if r.Email == "" {
-			return nil
-		}
-		return emails.Key(r.Email)
-	})
+	// These are five releases of one table.
+	bare, full, tagged  = tablemodel.Bare, tablemodel.Full, tablemodel.Tagged
+	withCity, withEmail = declare(byCity), declare(byEmail)
 
-	// These indexes have an entry for each word of a record's City and Email.
-	tags    = tuple.Of1[string](tuple.New("tag"))
-	aliases = tuple.Of1[string](tuple.New("alias"))
-	byTag   = table.SortedEach(tuple.Space(tags), func(r rec) [][]byte { return wordKeys(tags, r.City) })
-	byAlias = table.UniqueEach(tuple.Space(aliases), func(r rec) [][]byte { return wordKeys(aliases, r.Email) })
-	tagged  = declare(byTag, byAlias)
-
-	// These are four releases of one table.
-	bare, withCity, withEmail, full = declare(), declare(byCity), declare(byEmail), declare(byCity, byEmail)
+	declare, exact   = tablemodel.Declare, tablemodel.Exact
+	put, bypass      = tablemodel.Put, tablemodel.Bypass
+	inOrder, advance = tablemodel.InOrder, tablemodel.Advance
 )
-
-type (
-	recs    = *table.Table[rec]
-	txnFunc = func(context.Context, *app.Txn) error
-)
-
-func declare(indexes ...table.Index[rec]) recs {
-	return table.New(tuple.Space(ids), func(r rec) []byte { return ids.Key(r.ID) }, indexes...)
-}
-
-func wordKeys(of tuple.Of1[string], text string) (keys [][]byte) {
-	for word := range strings.FieldsSeq(text) {
-		keys = append(keys, of.Key(word))
-	}
-	return keys
-}
-
-func put(t recs, records ...rec) txnFunc {
-	return func(ctx context.Context, tx *app.Txn) error { return t.Put(ctx, tx, records...) }
-}
 
 func del(t recs, id string) txnFunc {
 	return func(ctx context.Context, tx *app.Txn) error { return t.Delete(ctx, tx, ids.Key(id)) }
 }
-
-// bypass writes a key without the package. An empty value deletes it.
-func bypass(key []byte, value string) txnFunc {
-	return func(_ context.Context, tx *app.Txn) error {
-		if value == "" {
-			return tx.Delete(key)
-		}
-		return tx.Put(key, []byte(value))
-	}
-}
-
-// inOrder returns a function that calls each function, until one fails.
-func inOrder(fs ...txnFunc) txnFunc {
-	return func(ctx context.Context, tx *app.Txn) (err error) {
-		for i := 0; i < len(fs) && err == nil; i++ {
-			err = fs[i](ctx, tx)
-		}
-		return err
-	}
-}
-
-func advance(ctx context.Context, tx *app.Txn) error { return errorOf(tx.Advance(ctx)) }
 
 func becomePessimistic(_ context.Context, tx *app.Txn) error { return tx.Configure(app.Pessimistic()) }
 
@@ -114,80 +63,8 @@ func except(err error, allowed ...error) error {
 
 // stateOf returns the state of the index with the given one-element name, or "".
 func stateOf(data map[string][]byte, index string) string {
-	return stateIn(data[string(catalogKey)], tuple.New(index))
+	return tablemodel.StateIn(data[string(catalogKey)], tuple.New(index))
 }
-
-// stateIn returns the state of an index in a stored catalog, or "".
-func stateIn(catalog []byte, index tuple.Space) string {
-	var c struct {
-		Indexes map[string]struct{ State string }
-	}
-	_ = json.Unmarshal(catalog, &c) // a missing catalog lists nothing
-	return c.Indexes[index.String()].State
-}
-
-// exact is the invariant, written without the package: a ready index has exactly the entries of the records.
-func exact(data map[string][]byte) error {
-	for _, ix := range []struct {
-		records, space tuple.Of1[string]
-		unique         bool
-		words          func(rec) []string
-	}{
-		{ids, cities, false, cityOf}, {ids, emails, true, emailOf},
-		{ids, tags, false, tagsOf}, {ids, aliases, true, aliasesOf},
-		{userIDs, userCities, false, cityOf}, {userIDs, userEmails, true, emailOf},
-	} {
-		if stateIn(data[string(tuple.Space(ix.records).Key())], tuple.Space(ix.space)) != "ready" {
-			continue
-		}
-		want, got := map[string]string{}, map[string]string{}
-		for key, value := range data {
-			if ix.space.Range().Contains([]byte(key)) {
-				got[key] = string(value)
-			}
-			if !ix.records.Range().Contains([]byte(key)) {
-				continue
-			}
-			var r rec
-			if err := json.Unmarshal(value, &r); err != nil {
-				return err
-			}
-			for _, word := range ix.words(r) {
-				entry := string(tuple.Of2[string, string](ix.space).Key(word, r.ID))
-				if ix.unique {
-					entry = string(ix.space.Key(word))
-				}
-				if other := want[entry]; other != "" && other != key {
-					return fmt.Errorf("wrong index: two records have the key %q", entry)
-				}
-				want[entry] = key
-			}
-		}
-		if !maps.Equal(want, got) {
-			return fmt.Errorf("wrong index: it has %q, not %q", got, want)
-		}
-	}
-	return nil
-}
-
-// These functions return the words under which each index lists a record.
-func idOf(r rec) []string   { return []string{r.ID} }
-func cityOf(r rec) []string { return []string{r.City} }
-func emailOf(r rec) []string {
-	return slices.DeleteFunc([]string{r.Email}, func(s string) bool { return s == "" })
-}
-func tagsOf(r rec) []string    { return strings.Fields(r.City) }
-func aliasesOf(r rec) []string { return strings.Fields(r.Email) }
-
-// kind is a table with a sorted index of City and a unique index of Email, and the words that these indexes list.
-type kind struct {
-	table                    recs
-	records, sorted, unique  tuple.Of1[string]
-	sortedWords, uniqueWords func(rec) []string
-}
-
-// kinds has a table with one key for a record in each index, and one with several.
-var kinds = []kind{{full, ids, cities, emails, cityOf, emailOf}, {tagged, ids, tags, aliases, tagsOf, aliasesOf}}
 
 // world is a simulated cluster with a client.
 type world struct {

@@ -17,65 +17,27 @@ import (
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/table"
 	"github.com/tikvx/tikvx/app/tuple"
+	"github.com/tikvx/tikvx/tests/support/tablemodel"
 )
 
-// model maps IDs to records.
-type model map[string]rec
+type (
+	model = tablemodel.Model
+	kind  = tablemodel.Kind
+)
 
-// list returns the records that have a word for which keep is true. They are sorted by that word and then by ID, and
-// each appears at its first position.
-func (m model) list(words func(rec) []string, keep func(string) bool, reverse bool) (all []rec) {
-	var entries [][2]string
-	for _, r := range m {
-		for _, word := range words(r) {
-			if keep(word) {
-				entries = append(entries, [2]string{word, r.ID})
-			}
-		}
-	}
-	slices.SortFunc(entries, func(a, b [2]string) int { return slices.Compare(a[:], b[:]) })
-	if reverse {
-		slices.Reverse(entries)
-	}
-	for _, entry := range entries {
-		if r := m[entry[1]]; !slices.Contains(all, r) {
-			all = append(all, r)
-		}
-	}
-	return all
-}
-
-func anyWord(string) bool { return true }
+func idOf(r rec) []string { return []string{r.ID} }
 
 func equalTo(word string) func(string) bool { return func(other string) bool { return other == word } }
 
-func (m model) hasDuplicate(k kind) bool {
+func hasDuplicate(m model, k kind) bool {
 	for _, r := range m {
-		for _, word := range k.uniqueWords(r) {
-			if len(m.list(k.uniqueWords, equalTo(word), false)) > 1 {
+		for _, word := range k.UniqueWords(r) {
+			if len(m.List(k.UniqueWords, equalTo(word), false)) > 1 {
 				return true
 			}
 		}
 	}
 	return false
-}
-
-// allPages follows the cursors of a query, and checks the length of each page.
-func (k kind) allPages(ctx context.Context, r app.Reader, q table.Query) (all []rec, _ error) {
-	for {
-		found, next, err := k.table.Page(ctx, r, q)
-		if err != nil {
-			return nil, err
-		}
-		short := next != "" && len(found) < q.Limit || q.Cursor != "" && len(found) == 0
-		if len(found) > q.Limit || short && k.table != tagged {
-			panic("a page has the wrong length")
-		}
-		if all = append(all, found...); next == "" {
-			return all, nil
-		}
-		q.Cursor = next
-	}
 }
 
 // A script is drawn before its run, because rapid must draw on the test's goroutine.
@@ -98,16 +60,17 @@ const notUTF8 = "\xff"
 
 var tooLong = strings.Repeat("x", 8000)
 
-func (k kind) drawCall(t *rapid.T) scriptCall {
+func drawCall(t *rapid.T, k kind) scriptCall {
 	word := rapid.SampledFrom([]string{"a", "b", "", "a\x00", "a\x00b", "ab", "é", "\U0010ffff"})
 	text := func(t *rapid.T, label string, most int) string {
-		if k.table != tagged {
+		if k.Table != tagged {
 			return word.Draw(t, label)
 		}
 		return strings.Join(rapid.SliceOfN(word, 0, most).Draw(t, label), " ")
 	}
 	record := rapid.Custom(func(t *rapid.T) rec {
-		r := rec{word.Draw(t, "ID"), text(t, "email", 2), text(t, "city", 4), rapid.IntRange(0, 9).Draw(t, "n")}
+		r := rec{ID: word.Draw(t, "ID"), Email: text(t, "email", 2), City: text(t, "city", 4)}
+		r.N = rapid.IntRange(0, 9).Draw(t, "n")
 		switch rapid.IntRange(0, 40).Draw(t, "defect") {
 		case 21:
 			r.ID = notUTF8
@@ -129,12 +92,12 @@ func (k kind) drawCall(t *rapid.T) scriptCall {
 // One caller makes random calls, with awkward strings, and ignores those that fail.
 func TestCallsAgainstMap(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		k := kinds[rapid.IntRange(0, 1).Draw(rt, "kind")]
+		k := tablemodel.Kinds[rapid.IntRange(0, 1).Draw(rt, "kind")]
 		script := rapid.SliceOfN(rapid.Custom(func(t *rapid.T) scriptTxn {
-			calls := rapid.SliceOfN(rapid.Custom(k.drawCall), 1, 4)
+			calls := rapid.SliceOfN(rapid.Custom(func(t *rapid.T) scriptCall { return drawCall(t, k) }), 1, 4)
 			return scriptTxn{rapid.IntRange(0, 3).Draw(t, "option"), calls.Draw(t, "calls")}
 		}), 5, 20).Draw(rt, "script")
-		cfg := sim.Config{Splits: [][]byte{k.unique.Key("a"), ids.Key("ab")}}
+		cfg := sim.Config{Splits: [][]byte{k.Unique.Key("a"), ids.Key("ab")}}
 		for _, f := range tryOnce(t, cfg, func(w world) {
 			w.Always("exact", exact)
 			m := model{}
@@ -153,24 +116,24 @@ func (s scriptTxn) run(w world, k kind, before model) model {
 	m, clash := before, false // clash is set once a call has made a duplicate, which the commit may be the first to see
 	for _, c := range s.Calls {
 		next := maps.Clone(m)
-		invalid, err := c.apply(w.ctx, k.table, tx, next)
+		invalid, err := c.apply(w.ctx, k.Table, tx, next)
 		if err != nil {
-			require.True(w, invalid || (clash || next.hasDuplicate(k)) && table.Taken(err, tuple.Space(k.unique)), "%v", err)
+			require.True(w, invalid || (clash || hasDuplicate(next, k)) && table.Taken(err, tuple.Space(k.Unique)), "%v", err)
 		} else {
 			require.False(w, invalid)
-			m, clash = next, clash || next.hasDuplicate(k)
+			m, clash = next, clash || hasDuplicate(next, k)
 		}
 		if !clash {
 			c.compareReads(w, k, tx, m)
 		}
 	}
 	if _, err := tx.Commit(w.ctx); err != nil {
-		require.True(w, clash && table.Taken(err, tuple.Space(k.unique)), "%v", err)
+		require.True(w, clash && table.Taken(err, tuple.Space(k.Unique)), "%v", err)
 		m = before
 	}
-	require.False(w, m.hasDuplicate(k))
+	require.False(w, hasDuplicate(m, k))
 	s.Calls[0].compareReads(w, k, w.snapshot(), m)
-	w.NoErr(w.check(k.table))
+	w.NoErr(w.check(k.Table))
 	return m
 }
 
@@ -208,47 +171,47 @@ func (c scriptCall) apply(ctx context.Context, t recs, tx *app.Txn, m model) (in
 
 // query returns the call's query, with the records that it must find.
 func (c scriptCall) query(k kind, m model) (table.Query, []rec) {
-	q, words, keep := table.Query{Limit: c.Limit, Reverse: c.Reverse}, k.sortedWords, anyWord
+	q, words, keep := table.Query{Limit: c.Limit, Reverse: c.Reverse}, k.SortedWords, tablemodel.AnyWord
 	switch c.Range {
 	case 0:
 		q.Range, words = tuple.Space(ids).Range(), idOf
 	case 1:
-		q.Range, keep = k.sorted.With(c.Word).Range(), equalTo(c.Word)
+		q.Range, keep = k.Sorted.With(c.Word).Range(), equalTo(c.Word)
 	case 2:
-		q.Range, keep = k.sorted.Range(tuple.Through(c.Word)), func(word string) bool { return word <= c.Word }
+		q.Range, keep = k.Sorted.Range(tuple.Through(c.Word)), func(word string) bool { return word <= c.Word }
 	case 3:
-		q.Range, keep = k.sorted.Range(tuple.After(c.Word)), func(word string) bool { return word > c.Word }
+		q.Range, keep = k.Sorted.Range(tuple.After(c.Word)), func(word string) bool { return word > c.Word }
 	case 4:
-		q.Range, words = k.unique.Range(tuple.Prefix(c.Word)), k.uniqueWords
+		q.Range, words = k.Unique.Range(tuple.Prefix(c.Word)), k.UniqueWords
 		keep = func(word string) bool { return strings.HasPrefix(word, c.Word) }
 	}
-	return q, m.list(words, keep, c.Reverse)
+	return q, m.List(words, keep, c.Reverse)
 }
 
 func (c scriptCall) compareReads(w world, k kind, r app.Reader, m model) {
 	q, want := c.query(k, m)
-	got, err := k.allPages(w.ctx, r, q)
+	got, err := k.AllPages(w.ctx, w, r, q)
 	w.NoErr(err)
 	require.Equal(w, want, got)
-	require.Equal(w, want[:min(len(want), q.Limit)], w.collect(k.table.Scan(w.ctx, r, q)))
+	require.Equal(w, want[:min(len(want), q.Limit)], w.collect(k.Table.Scan(w.ctx, r, q)))
 
 	keep := func(r rec) bool { return r.ID != c.Word && (len(r.City)+len(r.Email)+c.Limit)%3 != 0 }
-	require.Equal(w, filtered(want, keep), slices.Concat(w.filteredPages(k.table, r, q, keep)...))
+	require.Equal(w, filtered(want, keep), slices.Concat(w.filteredPages(k.Table, r, q, keep)...))
 
-	forged := [][]byte{ids.Key(c.Word), k.sorted.Key(c.Word), k.unique.Key(c.Word)}
+	forged := [][]byte{ids.Key(c.Word), k.Sorted.Key(c.Word), k.Unique.Key(c.Word)}
 	for _, key := range forged {
 		q.Cursor = base64.RawURLEncoding.EncodeToString(key)
-		got, _, err = k.table.Page(w.ctx, r, q)
+		got, _, err = k.Table.Page(w.ctx, r, q)
 		w.NoErr(except(err, table.ErrCursor))
 		require.False(w, slices.ContainsFunc(got, func(r rec) bool { return !slices.Contains(want, r) }))
 	}
 
-	keys := [][]byte{ids.Key(c.Word), k.unique.Key(c.Word)}
-	batch, err := k.table.BatchGet(w.ctx, r, keys)
+	keys := [][]byte{ids.Key(c.Word), k.Unique.Key(c.Word)}
+	batch, err := k.Table.BatchGet(w.ctx, r, keys)
 	w.NoErr(err)
-	for i, words := range []func(rec) []string{idOf, k.uniqueWords} {
-		found, err := k.table.Get(w.ctx, r, keys[i])
-		if owners := m.list(words, equalTo(c.Word), false); len(owners) == 0 {
+	for i, words := range []func(rec) []string{idOf, k.UniqueWords} {
+		found, err := k.Table.Get(w.ctx, r, keys[i])
+		if owners := m.List(words, equalTo(c.Word), false); len(owners) == 0 {
 			require.True(w, errors.Is(err, app.ErrNotFound) && batch[i] == nil, "%v", err)
 		} else {
 			require.True(w, err == nil && found == owners[0] && *batch[i] == found, "%v", err)

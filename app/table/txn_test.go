@@ -13,6 +13,7 @@ import (
 	"github.com/tikvx/tikvx/app/table"
 	"github.com/tikvx/tikvx/app/tuple"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/support/tablemodel"
 )
 
 // slowRead starts a read of the transaction after a delay, and returns a function that waits for its end.
@@ -171,15 +172,15 @@ func TestCorrectProgramsCanBecomePessimisticLate(t *testing.T) {
 
 // A rival wants the key before the holder's call, or between that call and its commit.
 func TestRejectedInsertDoesNotAbortAPessimisticDelete(t *testing.T) {
-	for _, k := range kinds {
+	for _, k := range tablemodel.Kinds {
 		run(t, func(w world) {
-			w.given(k.table, rec{ID: "1", Email: "x"})
-			signUp := func() error { return w.try(put(k.table, rec{ID: "2", Email: "x"}), app.Pessimistic()) }
+			w.given(k.Table, rec{ID: "1", Email: "x"})
+			signUp := func() error { return w.try(put(k.Table, rec{ID: "2", Email: "x"}), app.Pessimistic()) }
 			tx := w.begin(func(ctx context.Context, tx *app.Txn) error {
-				return errorOf(k.table.Get(ctx, tx, ids.Key("1")))
+				return errorOf(k.Table.Get(ctx, tx, ids.Key("1")))
 			}, app.Pessimistic())
 			require.ErrorIs(w, signUp(), app.ErrKeyExists)
-			w.NoErr(del(k.table, "1")(w.ctx, tx))
+			w.NoErr(del(k.Table, "1")(w.ctx, tx))
 			rival := background(signUp)
 			time.Sleep(time.Second)
 			w.NoErr(errorOf(tx.Commit(w.ctx)))

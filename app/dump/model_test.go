@@ -1,0 +1,16 @@
+package dump_test
+
+import (
+	"testing"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/simtest"
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/tests/support/dumpmodel"
+)
+
+func TestLoadDumpAndRestoreDespiteKillsWritersAndGC(t *testing.T) {
+	simtest.Check(t, sim.Config{}, func(w *simtest.World, _ *app.Client) {
+		dumpmodel.Run(w, func(name string) *app.Client { return w.Client(name) })
+	})
+}
