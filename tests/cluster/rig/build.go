@@ -22,14 +22,21 @@ func (s *Servers) buildPD(ctx context.Context, root string) error {
 		"-tags=without_dashboard")
 }
 
-// buildStores builds the stand-in stores into out/servers.
-func (s *Servers) buildStores(ctx context.Context, root string) error {
+// buildUnistore builds the single stand-in store into out/servers. [Servers.BuildRaft] builds the other stand-in.
+func (s *Servers) buildUnistore(ctx context.Context, root string) error {
 	modules, out := filepath.Join(root, "tests", "cluster"), filepath.Join(root, "out", "servers")
-	s.Unistore, s.Raft, s.StoreName = filepath.Join(out, "unistore"), filepath.Join(out, "raft-store"), rigStores
-	if err := BuildProgram(ctx, filepath.Join(modules, "unistore"), s.Unistore, "."); err != nil {
-		return err
+	s.Unistore, s.StoreName = filepath.Join(out, "unistore"), rigStores
+	s.Raft, s.raftModule = filepath.Join(out, "raft-store"), filepath.Join(modules, "raft")
+	return BuildProgram(ctx, filepath.Join(modules, "unistore"), s.Unistore, ".")
+}
+
+// BuildRaft builds the stand-in store with Raft, unless the stores are real. [Start] calls it for a cluster of three
+// stores, so a run with single stores never compiles it.
+func (s Servers) BuildRaft(ctx context.Context) error {
+	if s.raftModule == "" {
+		return nil
 	}
-	return BuildProgram(ctx, filepath.Join(modules, "raft"), s.Raft, ".", "-ldflags=-checklinkname=0")
+	return BuildProgram(ctx, s.raftModule, s.Raft, ".", "-ldflags=-checklinkname=0")
 }
 
 // BuildProgram builds one program of the module in dir.

@@ -54,6 +54,11 @@ func Start(ctx context.Context, s Servers, dir string, config Config) (*Cluster,
 	if config.Stores != 1 && config.Stores != 3 {
 		return nil, fmt.Errorf("a cluster has 1 or 3 stores, not %d", config.Stores)
 	}
+	if config.Stores == 3 {
+		if err := s.BuildRaft(ctx); err != nil {
+			return nil, err
+		}
+	}
 	tries, timeout := startTries, startTimeout
 	if s.Real() {
 		tries, timeout = realStartTries, realStartTimeout

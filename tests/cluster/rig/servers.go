@@ -20,6 +20,8 @@ type Servers struct {
 	TiKV, Unistore, Raft string
 	// PDName and StoreName name the servers with their versions.
 	PDName, StoreName string
+	// raftModule is the directory from which Raft is built. It is empty without the stand-in stores.
+	raftModule string
 }
 
 // Real reports whether the stores are real TiKV.
@@ -53,7 +55,7 @@ func Choose(ctx context.Context, root, tikv, pd string) (s Servers, err error) {
 		err = s.buildPD(ctx, root)
 	}
 	if err == nil && tikv == "" {
-		err = s.buildStores(ctx, root)
+		err = s.buildUnistore(ctx, root)
 	}
 	return s, err
 }

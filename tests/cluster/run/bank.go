@@ -26,61 +26,85 @@ const (
 	initial  = 100
 )
 
-// onOneStore runs the suite for each transaction kind, and then bank workloads of all kinds concurrently with
-// client-go's.
+// startOneStore starts a cluster of one store with unistore's regions, and opens a client. The step must close both.
+func (t *test) startOneStore(ctx context.Context, name string) (*rig.Cluster, *tikvx.Client, error) {
+	cluster, err := t.start(ctx, name, rig.Config{Stores: 1})
+	if err != nil {
+		return nil, nil, err
+	}
+	client, err := tikvx.Open(ctx, []string{cluster.PD.Address})
+	if err == nil && cluster.Real {
+		if err = suite.SplitAlphabet(ctx, client); err != nil {
+			err = errors.Join(err, client.Close(ctx))
+		}
+	}
+	if err != nil {
+		cluster.Close()
+		return nil, nil, err
+	}
+	return cluster, client, nil
+}
+
+// loadLength is the length of the workloads on one store.
+func (t *test) loadLength() time.Duration {
+	if t.quick {
+		return 3 * time.Second
+	}
+	return 10 * time.Second
+}
+
+// onOneStore runs the suite for each transaction kind, and then workloads whose results are checked. It is the gate's
+// step, so it compiles neither client-go nor the stores with Raft.
 func onOneStore(ctx context.Context, t *test, sum *result) error {
 	logf("transactions on one store")
-	cluster, err := t.start(ctx, "transactions", rig.Config{Stores: 1})
+	cluster, client, err := t.startOneStore(ctx, "transactions")
 	if err != nil {
 		return err
 	}
 	defer cluster.Close()
-	if cluster.Real {
-		if err := splitAlphabet(ctx, cluster.Endpoint); err != nil {
-			return err
-		}
-	}
-	client, err := tikvx.Open(ctx, []string{cluster.PD.Address})
-	if err != nil {
-		return err
-	}
-	defer client.Close(ctx) //nolint:errcheck // the run is over
-	survive, err := killPeer(ctx, client, cluster.PD.Address)
-	if err != nil {
-		return err
-	}
-	survived := sum.runConcurrently(survive)
+	defer client.Close(ctx) //nolint:errcheck // the step is over
 	for _, kind := range []suite.Kind{suite.Default, suite.TwoPhase, suite.Pessimistic} {
 		logf("  suite of %s transactions", kind.Name)
 		if err := suite.Run(ctx, cluster.PD.Address, kind, func(name string) { logf("    %s", name) }); err != nil {
 			return err
 		}
 	}
-	length := 10 * time.Second
-	if t.quick {
-		length = 3 * time.Second
-	}
-	listCtx, stopLists := context.WithTimeout(ctx, length/2)
+	listCtx, stopLists := context.WithTimeout(ctx, t.loadLength()/2)
 	defer stopLists()
 	if err := runLists(listCtx, client, workers, sum); err != nil {
 		return err
 	}
-	if err := runBatchGets(ctx, client, length/2, sum); err != nil {
+	if err := runBatchGets(ctx, client, t.loadLength()/2, sum); err != nil {
 		return err
 	}
+	return runOldSnapshots(ctx, cluster, sum)
+}
+
+// besideClientGo resolves the locks of a killed client-go, and meanwhile runs bank workloads of all transaction kinds
+// concurrently with client-go's.
+func besideClientGo(ctx context.Context, t *test, sum *result) error {
+	logf("transactions beside client-go")
+	cluster, client, err := t.startOneStore(ctx, "mixed")
+	if err != nil {
+		return err
+	}
+	defer cluster.Close()
+	defer client.Close(ctx) //nolint:errcheck // the step is over
+	survive, err := killPeer(ctx, client, cluster.PD.Address)
+	if err != nil {
+		return err
+	}
+	survived := sum.runConcurrently(survive)
 	counted := db{Client: client, modes: new(modes)}
 	err = runBank(ctx, counted, sum, func(*bank.Bank) error {
 		logf("  transactions of other kinds and client-go move money between the same accounts")
-		return runKinds(ctx, client, cluster.PD.Address, length, sum)
+		return runKinds(ctx, client, cluster.PD.Address, t.loadLength(), sum)
 	})
 	if err != nil {
 		return err
 	}
 	sum.addModes("default", counted.modes, tikvx.OnePhase, tikvx.AsyncCommit)
-	if err := survived(); err != nil {
-		return err
-	}
-	return runOldSnapshots(ctx, cluster, client, sum)
+	return survived()
 }
 
 // runBank runs the bank workload until events returns, and then audits the accounts.

@@ -15,7 +15,7 @@ import (
 // runOldSnapshots reads from old snapshots while the GC safe point advances past them. Each read must return the
 // snapshot's value or ErrTooOld, and no read may succeed after ErrTooOld. The safe point advances without advance
 // notice, as it does under client-go's GC.
-func runOldSnapshots(ctx context.Context, cluster *rig.Cluster, _ *tikvx.Client, sum *result) error {
+func runOldSnapshots(ctx context.Context, cluster *rig.Cluster, sum *result) error {
 	client, err := tikvx.Open(ctx, []string{cluster.Endpoint}, tikvx.WithSafePointCheck())
 	if err != nil {
 		return err
@@ -36,14 +36,15 @@ func runOldSnapshots(ctx context.Context, cluster *rig.Cluster, _ *tikvx.Client,
 		}
 		snapshots = append(snapshots, snapshot)
 	}
-	readers, stop := context.WithCancel(ctx)
+	passed := make(chan struct{})
+	stop := sync.OnceFunc(func() { close(passed) })
 	defer stop()
 	var running sync.WaitGroup
 	var rejected atomic.Int64
 	wrong := make(chan string, len(snapshots))
 	for i, snapshot := range snapshots {
 		running.Go(func() {
-			if text := readOld(readers, snapshot, key, fmt.Sprintf("version %d", i), &rejected); text != "" {
+			if text := readOld(ctx, passed, snapshot, key, fmt.Sprintf("version %d", i), &rejected); text != "" {
 				wrong <- text
 			}
 		})
@@ -55,9 +56,6 @@ func runOldSnapshots(ctx context.Context, cluster *rig.Cluster, _ *tikvx.Client,
 		if err := cluster.AdvanceSafePoint(ctx, uint64(snapshot.TS())); err != nil {
 			return err
 		}
-	}
-	if err := sleep(ctx, 200*time.Millisecond); err != nil {
-		return err
 	}
 	stop()
 	running.Wait()
@@ -74,13 +72,20 @@ func runOldSnapshots(ctx context.Context, cluster *rig.Cluster, _ *tikvx.Client,
 	return nil
 }
 
-// readOld reads key until ctx is cancelled. It returns a description of the first incorrect result, or "".
+// readOld reads key until passed is closed, and then once more. It returns a description of the first incorrect result,
+// or "".
 func readOld(
-	ctx context.Context, snapshot *tikvx.Snapshot, key []byte, want string, rejected *atomic.Int64,
+	ctx context.Context, passed <-chan struct{}, snapshot *tikvx.Snapshot, key []byte, want string,
+	rejected *atomic.Int64,
 ) string {
 	old := false
-	for ctx.Err() == nil {
-		value, err := snapshot.Get(context.WithoutCancel(ctx), key)
+	for last := false; !last; {
+		select {
+		case <-passed:
+			last = true
+		default:
+		}
+		value, err := snapshot.Get(ctx, key)
 		switch {
 		case errors.Is(err, tikvx.ErrTooOld):
 			if !old {

@@ -52,6 +52,7 @@ var steps = []step{
 	{name: "garbage", lane: background, run: collectGarbage},
 	{name: "backup", lane: backgroundOrLast, run: backUpBank},
 	{name: "transactions", lane: first, run: onOneStore},
+	{name: "mixed", lane: first, run: besideClientGo},
 	{name: "replicas", lane: first, needsTiKV: true, run: onReplicas},
 	{name: "coprocessor", lane: first, needsTiKV: true, run: onCoprocessor},
 	{name: "raft", lane: elections, run: onRaft},
@@ -149,6 +150,11 @@ func (t *test) prepare(ctx context.Context, only string) error {
 	t.servers = rig.Servers{StoreName: "tikvx serve", PDName: "its simulated PD"}
 	if needsRig || os.Getenv("TIKV_SERVER") != "" {
 		if t.servers, err = rig.FromEnvironment(ctx, root); err != nil {
+			return err
+		}
+	}
+	if len(t.only) != 1 { // steps run concurrently, and a compiler would disturb their timing
+		if err := t.servers.BuildRaft(ctx); err != nil {
 			return err
 		}
 	}
