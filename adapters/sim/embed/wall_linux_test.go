@@ -2,8 +2,8 @@ package embed_test
 
 import (
 	"context"
-	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -15,8 +15,8 @@ import (
 	"github.com/tikvx/tikvx/tests/support/processor"
 )
 
-// A call takes at most 0.2 ms longer in real time than in simulated time. The test checks the 25th percentile of many
-// calls, because the machine may be busy.
+// A call takes exactly its simulated time on an exact clock, and never less in real time. The tests of package sim
+// check that the real alarm is not rounded to milliseconds.
 func TestCallsTakeSimulatedTime(t *testing.T) {
 	config := sim.Config{Chooser: sim.Boring{}}
 	calls := map[string]func(ctx context.Context, db *app.Client) error{
@@ -49,20 +49,19 @@ func TestCallsTakeSimulatedTime(t *testing.T) {
 	w.Run(w.Now().Add(time.Hour), nil)
 	require.Len(t, simulated, len(calls))
 
-	db, _ := openWall(t, config)
-	require.NoError(t, put(t.Context(), db, "k", "v"))
-	for name, call := range calls {
-		took := make([]time.Duration, 400)
-		for i := range took {
-			began := time.Now()
-			require.NoError(t, call(t.Context(), db))
-			took[i] = time.Since(began)
+	timeCalls := func(t *testing.T, check require.ComparisonAssertionFunc) {
+		db, _ := openWall(t, config)
+		require.NoError(t, put(t.Context(), db, "k", "v"))
+		for name, call := range calls {
+			for range 400 {
+				began := time.Now()
+				require.NoError(t, call(t.Context(), db))
+				check(t, time.Since(began), simulated[name], name)
+			}
 		}
-		slices.Sort(took)
-		t.Log(name, simulated[name], took[len(took)/4], took[len(took)/2])
-		require.GreaterOrEqual(t, took[0], simulated[name], name)
-		require.LessOrEqual(t, took[len(took)/4], simulated[name]+200*time.Microsecond, name)
 	}
+	synctest.Test(t, func(t *testing.T) { timeCalls(t, require.Equal) })
+	timeCalls(t, require.GreaterOrEqual)
 }
 
 func TestIdleClusterUsesNoCPU(t *testing.T) {
