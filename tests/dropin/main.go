@@ -34,7 +34,7 @@ var (
 
 func onRealClusters() bool { return *realTxn+*realRaw+*realV2 != "" }
 
-// quick selects the subset of the comparison that the gate runs.
+// quick selects a subset of the comparison.
 var quick = os.Getenv("QUICK") != ""
 
 // quickSeeds is the number of sequences of random calls in that subset.

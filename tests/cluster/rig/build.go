@@ -18,7 +18,7 @@ const (
 // buildPD builds the stand-in PD into out/servers. With a warm build cache this takes seconds.
 func (s *Servers) buildPD(ctx context.Context, root string) error {
 	s.PD, s.PDName = filepath.Join(root, "out", "servers", "pd-server"), rigPD
-	return BuildProgram(ctx, filepath.Join(root, "tests", "cluster", "pd"), s.PD, "github.com/tikv/pd/cmd/pd-server",
+	return buildServer(ctx, filepath.Join(root, "tests", "cluster", "pd"), s.PD, "github.com/tikv/pd/cmd/pd-server",
 		"-tags=without_dashboard")
 }
 
@@ -27,7 +27,7 @@ func (s *Servers) buildUnistore(ctx context.Context, root string) error {
 	modules, out := filepath.Join(root, "tests", "cluster"), filepath.Join(root, "out", "servers")
 	s.Unistore, s.StoreName = filepath.Join(out, "unistore"), rigStores
 	s.Raft, s.raftModule = filepath.Join(out, "raft-store"), filepath.Join(modules, "raft")
-	return BuildProgram(ctx, filepath.Join(modules, "unistore"), s.Unistore, ".")
+	return buildServer(ctx, filepath.Join(modules, "unistore"), s.Unistore, ".")
 }
 
 // BuildRaft builds the stand-in store with Raft, unless the stores are real. [Start] calls it for a cluster of three
@@ -36,7 +36,16 @@ func (s Servers) BuildRaft(ctx context.Context) error {
 	if s.raftModule == "" {
 		return nil
 	}
-	return BuildProgram(ctx, s.raftModule, s.Raft, ".", "-ldflags=-checklinkname=0")
+	return buildServer(ctx, s.raftModule, s.Raft, ".", "-ldflags=-checklinkname=0")
+}
+
+// buildServer builds a stand-in server. With UNOPTIMIZED=1 it compiles in less than half the time, and runs slower. The
+// standard library keeps its usual flags, so that it comes from the build cache.
+func buildServer(ctx context.Context, dir, binary, pkg string, flags ...string) error {
+	if os.Getenv("UNOPTIMIZED") == "1" {
+		flags = append(flags, "-gcflags=all=-N -l -dwarf=false", "-gcflags=std=")
+	}
+	return BuildProgram(ctx, dir, binary, pkg, flags...)
 }
 
 // BuildProgram builds one program of the module in dir.

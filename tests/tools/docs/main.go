@@ -7,6 +7,8 @@
 //   - The migration pages answer for each exported name of client-go, or name it as deprecated or internal there. The
 //     names that they give for tikvx exist.
 //   - The examples call every method of Admin and Raw.
+//
+// With QUICK=1 it does not run the examples, which "go test ./..." runs too.
 package main
 
 import (
@@ -36,13 +38,8 @@ func check() error {
 	if err != nil {
 		return err
 	}
-	for _, args := range [][]string{
-		append([]string{"test", "-run", "^(Example|TestPages|TestExamples)", "."}, packages...),
-		{"test", "./cmd/tikvx", "-run", "Of(Pages|Help)$", "-pages", "."},
-	} {
-		if out, err := exec.Command("go", args...).CombinedOutput(); err != nil {
-			return fmt.Errorf("%w\n%s", err, out)
-		}
+	if err := runCode(packages); err != nil {
+		return err
 	}
 	if err := checkExampleCoverage("."); err != nil {
 		return err
@@ -60,5 +57,20 @@ func check() error {
 	}
 	fmt.Println("docs: client-go:", migration)
 	fmt.Printf("docs: ok pages=%d links=%d\n", pages, links)
+	return nil
+}
+
+// runCode runs the programs and commands of all pages, and the examples of the packages that the pages quote.
+func runCode(packages []string) error {
+	runs := [][]string{{"./cmd/tikvx", "-run", "Of(Pages|Help)$", "-pages", "."}}
+	if os.Getenv("QUICK") == "" {
+		runs = append(runs, append([]string{"-run", "^(Example|TestPages|TestExamples)", "."}, packages...))
+	}
+	for _, args := range runs {
+		test := exec.Command("go", append([]string{"test", "-vet=off"}, args...)...)
+		if out, err := test.CombinedOutput(); err != nil {
+			return fmt.Errorf("%w\n%s", err, out)
+		}
+	}
 	return nil
 }
