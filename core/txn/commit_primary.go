@@ -290,10 +290,7 @@ func (p *primaryCommit) evidenceOf(env *sm.Env, e *ports.KeyError) evidence {
 
 // primaryLockMissing reports whether e says that the primary has neither its lock nor a commit record.
 func (p *primaryCommit) primaryLockMissing(env *sm.Env, e *ports.KeyError) bool {
-	key, missing := e.MissingLock()
-	if missing && e.Kind == ports.KeyRetryable { // the key comes from the text of TiKV 8.5
-		key, missing = bytes.CutPrefix(key, env.Codec.Prefix())
-	}
+	key, missing := env.Codec.MissingLock(e)
 	return missing && bytes.Equal(key, p.common.primary)
 }
 
