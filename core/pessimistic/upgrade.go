@@ -45,11 +45,17 @@ func (s *Session) NeverShare(keys [][]byte) { s.neverShared = keys }
 // isSharable reports whether a key may get a shared lock. A former primary may only if its lock was shared, which
 // rules out TiKV 8.5. There a rollback of that key leaves shared locks in place, so the commit would not notice it.
 func (s *Session) isSharable(key []byte) bool {
-	if _, found := slices.BinarySearchFunc(s.neverShared, key, bytes.Compare); found {
+	if s.neverShares(key) {
 		return false
 	}
 	k := s.locks.find(key)
 	return k == nil || k.shared || k.state == unlocked && (k.history == neverPrimary || k.sharedPrimary)
+}
+
+// neverShares reports whether key is one of those of [Session.NeverShare].
+func (s *Session) neverShares(key []byte) bool {
+	_, found := slices.BinarySearchFunc(s.neverShared, key, bytes.Compare)
+	return found
 }
 
 // upgradeLocks requests the upgrade of the next group of keys. Upgrades precede the call's other requests, so that a

@@ -388,3 +388,21 @@ func TestRetryKeepsWaitingForAKeyThatChangesHands(t *testing.T) {
 		w.Wait()
 	})
 }
+
+// The retries of a run that has upgraded its first lock take that key exclusively, and so have a primary.
+func TestEveryRetryRepeatsAnUpgradedFirstLock(t *testing.T) {
+	t.Parallel()
+	runSeed(t, sim.Config{}, 1, func(w *simtest.World, db *tikvx.Client) {
+		var held [][]string
+		w.NoErr(db.Update(w.Context(), func(ctx context.Context, tx *tikvx.Txn) error {
+			held = append(held, keysLockedBy(w, tx))
+			w.NoErr(errorOf(tx.Lock(ctx, keyList("a"), tikvx.Shared())))
+			w.NoErr(lock(ctx, tx, "a"))
+			if len(held) < 3 {
+				return failOnChange(ctx, w, db, tx, fmt.Sprint("x", len(held)))
+			}
+			return nil
+		}, tikvx.Serializable(), tikvx.Pessimistic()))
+		require.Equal(w, [][]string{nil, {"a", "x1"}, {"a", "x2"}}, held)
+	})
+}
