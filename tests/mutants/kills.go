@@ -7,19 +7,19 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 )
 
-// kill identifies the check that killed a mutant: a seed, a model checker search or a test.
+// kill identifies the check that killed a mutant: some seeds, a model checker search or a test.
 type kill struct {
 	killer string
-	seed   uint64
+	// first and count, if not 0, select the seeds that suffice: one with a violation, or all up to an excessive rate.
+	first, count uint64
 }
 
 func (k kill) String() string {
-	if k.seed != 0 {
-		return fmt.Sprintf("%s %d", k.killer, k.seed)
+	if k.count != 0 {
+		return fmt.Sprintf("%s @%d+%d", k.killer, k.first, k.count)
 	}
 	return k.killer
 }
@@ -60,10 +60,7 @@ func (k kills) write(root string) error {
 func (k kills) killers(e *entry) []kill {
 	var list []kill
 	for _, text := range slices.Concat(e.kills, e.units) {
-		by := parseKill(text)
-		if list = append(list, by); by.seed != 0 {
-			list = append(list, kill{killer: bySeeds})
-		}
+		list = append(list, kill{killer: text})
 	}
 	last := k[e.name]
 	if !slices.Contains(list, kill{killer: last.killer}) {
@@ -72,13 +69,13 @@ func (k kills) killers(e *entry) []kill {
 	return append([]kill{last}, slices.DeleteFunc(list, func(by kill) bool { return by == last })...)
 }
 
-func parseKill(killer string) kill {
-	if number, ok := strings.CutPrefix(killer, bySeeds+" "); ok {
-		if seed, err := strconv.ParseUint(number, 10, 64); err == nil {
-			return kill{bySeeds, seed}
-		}
+func parseKill(text string) kill {
+	killer, seeds, _ := strings.Cut(text, " @")
+	k := kill{killer: killer}
+	if _, err := fmt.Sscanf(seeds, "%d+%d", &k.first, &k.count); err != nil {
+		return kill{killer: killer}
 	}
-	return kill{killer: killer}
+	return k
 }
 
 func (k kills) String() string {

@@ -80,7 +80,7 @@ func readList() ([]*entry, error) {
 //
 // A test that is not general follows "unit: ". An entry can have "waits: core/gc" or "moot: why" instead of hunks. An
 // entry without "kill" or "unit" must be killed by seeds. "blind: why" marks a mutant that no test kills yet.
-// "kill: seeds 573" tries that seed before the others, which saves time if few seeds kill the mutant.
+// "kill: seeds watch" runs only that scenario or workload, which saves time.
 func parseList(file, text string) ([]*entry, error) {
 	var list []*entry
 	for i, line := range strings.Split(text, "\n") {

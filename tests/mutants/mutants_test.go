@@ -121,8 +121,8 @@ func TestHunkMustMatchExactlyOnce(t *testing.T) {
 }
 
 func TestKillsRoundTrip(t *testing.T) {
-	k := kills{"b": {bySeeds, 7}, "a": {killer: "core/x TestX"}}
-	require.Equal(t, "a\tcore/x TestX\nb\tseeds 7\n", k.String())
+	k := kills{"b": {"seeds watch", 7, 1}, "a": {killer: "core/x TestX"}}
+	require.Equal(t, "a\tcore/x TestX\nb\tseeds watch @7+1\n", k.String())
 	for _, by := range k {
 		require.Equal(t, by, parseKill(by.String()))
 	}
@@ -137,13 +137,13 @@ func TestKillsRoundTrip(t *testing.T) {
 }
 
 func TestCacheOnlyReordersKillers(t *testing.T) {
-	e := &entry{name: "A-1/word", kills: []string{"seeds 573", "core/x TestX"}, units: []string{"core/x TestY"}}
+	e := &entry{name: "A-1/word", kills: []string{"seeds", "core/x TestX"}, units: []string{"core/x TestY"}}
 	for cached, want := range map[string]string{
-		"":                "[seeds 573 seeds core/x TestX core/x TestY]",
-		"core/x TestGone": "[seeds 573 seeds core/x TestX core/x TestY]",
-		"seeds 573":       "[seeds 573 seeds core/x TestX core/x TestY]",
-		"seeds 7":         "[seeds 7 seeds 573 seeds core/x TestX core/x TestY]",
-		"core/x TestX":    "[core/x TestX seeds 573 seeds core/x TestY]",
+		"":                 "[seeds core/x TestX core/x TestY]",
+		"core/x TestGone":  "[seeds core/x TestX core/x TestY]",
+		"seeds watch @7+1": "[seeds core/x TestX core/x TestY]",
+		"seeds @7+1":       "[seeds @7+1 seeds core/x TestX core/x TestY]",
+		"core/x TestX":     "[core/x TestX seeds core/x TestY]",
 	} {
 		require.Equal(t, want, fmt.Sprint(kills{e.name: parseKill(cached)}.killers(e)), cached)
 	}

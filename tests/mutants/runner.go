@@ -8,14 +8,14 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 )
 
-// A killer is a check that can detect a mutant. bySeeds runs simulator seeds in sequence. byExplore is the prefix of a
-// killer that runs the model checker on small configurations. Any other killer is a property test, written as a
-// package, a test name, and an optional number of cases (default 1000).
+// A killer is a check that can detect a mutant. bySeeds runs simulator seeds in sequence, and may be followed by the
+// only scenario or workload to run. byExplore is the prefix of a killer that runs the model checker on small
+// configurations. Any other killer is a property test, written as a package, a test name, and an optional number of
+// cases (default 1000).
 const (
 	bySeeds   = "seeds"
 	byExplore = "explore "
@@ -92,7 +92,7 @@ func (t *tree) confirmHang(ctx context.Context, v verdict) error {
 // try runs one killer on a mutant, or on the unmutated tree if mutant is empty.
 func (t *tree) try(ctx context.Context, k kill, mutant string, left time.Duration) (verdict, error) {
 	switch {
-	case k.killer == bySeeds:
+	case strings.HasPrefix(k.killer, bySeeds):
 		return t.seeds(ctx, k, mutant)
 	case strings.HasPrefix(k.killer, byExplore):
 		return t.explore(ctx, k, mutant, left)
@@ -100,22 +100,25 @@ func (t *tree) try(ctx context.Context, k kill, mutant string, left time.Duratio
 	return t.property(ctx, k, mutant, left)
 }
 
-// seeds runs the killer's seed or, if it has none, the first maxSeeds seeds.
+// seeds runs the killer's seeds or, if it has none, the first maxSeeds seeds.
 func (t *tree) seeds(ctx context.Context, k kill, mutant string) (verdict, error) {
 	p, err := t.program(ctx, "tests/mutants/hunt")
 	if err != nil {
 		return verdict{}, err
 	}
-	first, count := uint64(1), maxSeeds
-	if k.seed != 0 {
-		first, count = k.seed, 1
+	if k.count == 0 {
+		k.first, k.count = 1, maxSeeds
 	}
-	out, took, err := p.run(ctx, mutant, seedsLimit+limit, "-timeout", seedLimit.String(),
-		"-time", seedsLimit.String(), "-first", strconv.FormatUint(first, 10), "-seeds", strconv.Itoa(count))
+	out, took, err := p.run(ctx, mutant, seedsLimit+limit, "-timeout", seedLimit.String(), "-time", seedsLimit.String(),
+		"-first", fmt.Sprint(k.first), "-seeds", fmt.Sprint(k.count), "-only", strings.TrimSpace(k.killer[len(bySeeds):]))
 	v := verdict{summary: lastLine(out), took: took}
-	var seed uint64
-	if _, scanErr := fmt.Sscanf(v.summary, "killed seed=%d", &seed); scanErr == nil {
-		v.by = kill{bySeeds, seed}
+	var n uint64
+	if _, scanErr := fmt.Sscanf(v.summary, "killed seeds=%d", &n); scanErr == nil {
+		v.by = kill{k.killer, k.first, n}
+		return v, nil
+	}
+	if _, scanErr := fmt.Sscanf(v.summary, "killed seed=%d", &n); scanErr == nil {
+		v.by = kill{k.killer, n, 1}
 		if strings.HasSuffix(v.summary, "the run does not end") {
 			v.exceeded = seedLimit
 		}
@@ -126,7 +129,7 @@ func (t *tree) seeds(ctx context.Context, k kill, mutant string) (verdict, error
 	has := func(text string) bool { return bytes.Contains(out, []byte(text)) }
 	crashed := (has("fatal error: ") || has("panic: ")) && !has("out of memory") && !has("newosproc")
 	if errors.Is(err, errKilled) && crashed {
-		v.by, err = kill{bySeeds, first}, nil
+		v.by, err = kill{k.killer, k.first, 1}, nil
 	}
 	return v, err
 }

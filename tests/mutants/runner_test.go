@@ -38,7 +38,7 @@ func TestCrashKillsMutantButSignalDoesNot(t *testing.T) {
 
 func TestTimeoutKillsMutantOnlyIfBaselineIsQuick(t *testing.T) {
 	for killer, script := range map[string]string{
-		bySeeds:     "echo 'killed seed=3 workload=? by: the run does not end'; exit 1",
+		bySeeds:     "echo 'killed seed=3 in watch by: the run does not end'; exit 1",
 		"pkg TestX": "echo 'panic: test timed out after 1m0s'; exit 2",
 	} {
 		rn := runner{tree: scriptedTree(t, script)}

@@ -167,7 +167,7 @@ var guaranteeComments = []struct {
 	{"app", "ReplicaRead", []quotedGuarantee{
 		{"Replica failover", "the read does not fail", []string{"TestReplicaReadFailsOverAfterASnapshotTimeout"}},
 		{"Replica reads", "The results are the same as the leader's", []string{
-			"TestEachReplicaPolicyReadsFromItsReplicas", "tests/simrun/run/TestSeedsOfReplicas",
+			"TestEachReplicaPolicyReadsFromItsReplicas", "tests/simrun/run/TestReplicaReadsUnderFaults",
 		}},
 	}},
 	{"app", "AttemptTimeout", []quotedGuarantee{

@@ -146,7 +146,7 @@ func checkRecovery(t *rapid.T, failure load.Illness, seed uint64) {
 	w.Run(w.Now().Add(time.Hour), nil)
 	require.True(t, closed)
 	require.Equal(t, 30, p.Served)
-	require.Empty(t, p.Recovery.Wrong())
+	require.Empty(t, p.Recovery.Lapses)
 }
 
 type pointReader interface {

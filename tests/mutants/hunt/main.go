@@ -1,7 +1,8 @@
 // Command hunt runs simulator seeds in sequence until one fails. The mutation tests run it for each mutant.
 //
-// Its last line is "killed seed=N workload=W by: violation" with exit status 1, or "survived seeds=N". A run also fails
-// if it panics, hangs or uses too much memory.
+// Its last line is "killed seed=N in W by: violation" with exit status 1, or "survived seeds=N". A run also fails if it
+// panics, hangs or uses too much memory. If the rate of a lapse is excessive instead, the line is "killed seeds=N by:
+// rate", where N counts the seeds so far.
 package main
 
 import (
@@ -25,38 +26,56 @@ func main() {
 	seeds := flag.Uint64("seeds", math.MaxUint32, "number of seeds")
 	limit := flag.Duration("time", time.Minute, "time after which no new seed is started")
 	maxTime := flag.Duration("timeout", 20*time.Second, "time limit of one seed")
+	only := flag.String("only", "", "run only this scenario or workload")
 	flag.Parse()
-	end := time.Now().Add(*limit)
+	debug.SetGCPercent(400)
+	end, sum := time.Now().Add(*limit), run.NewSweep()
 	seed := *first
 	for ; seed-*first < *seeds && time.Now().Before(end); seed++ {
-		if workload, wrong := runWithLimits(seed, *maxTime); wrong != "" {
-			fmt.Printf("killed seed=%d workload=%s by: %s\n", seed, workload, wrong)
+		for _, name := range run.Selected(seed, *only) {
+			report := runWithLimits(name, seed, *maxTime)
+			if len(report.Wrong) > 0 {
+				fmt.Printf("killed seed=%d in %s by: %s\n", seed, report.Subject, strings.ReplaceAll(report.Wrong[0], "\n", " "))
+				os.Exit(1)
+			}
+			sum.Add(report)
+		}
+		if excess := sum.Excess(); len(excess) > 0 {
+			fmt.Printf("killed seeds=%d by: %s\n", seed-*first+1, excess[0])
 			os.Exit(1)
 		}
 	}
 	fmt.Printf("survived seeds=%d\n", seed-*first)
 }
 
-// runWithLimits runs a seed, and abandons the run if it exceeds maxTime or maxMemory.
-func runWithLimits(seed uint64, maxTime time.Duration) (workload, wrong string) {
-	ended := make(chan struct{})
+// runWithLimits makes a run, and abandons it if it exceeds maxTime or maxMemory.
+func runWithLimits(name string, seed uint64, maxTime time.Duration) *run.Report {
+	failed := func(text string) *run.Report { return &run.Report{Subject: name, Wrong: []string{text}} }
+	ended := make(chan *run.Report, 1)
 	go func() {
-		defer close(ended)
-		workload, wrong = runSeed(seed)
+		defer func() {
+			if what := recover(); what != nil {
+				if os.Getenv("STACK") != "" {
+					debug.PrintStack()
+				}
+				ended <- failed(fmt.Sprintf("panic: %v", what))
+			}
+		}()
+		ended <- new(run.Run(name, seed, nil))
 	}()
 	began := time.Now()
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
 	for {
 		select {
-		case <-ended:
-			return workload, wrong
+		case report := <-ended:
+			return report
 		case <-tick.C:
 			if time.Since(began) > maxTime {
-				return "?", "the run does not end"
+				return failed("the run does not end")
 			}
 			if heapBytes() > maxMemory {
-				return "?", "the run eats the memory"
+				return failed("the run eats the memory")
 			}
 		}
 	}
@@ -66,20 +85,4 @@ func heapBytes() uint64 {
 	s := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}
 	metrics.Read(s)
 	return s[0].Value.Uint64()
-}
-
-func runSeed(seed uint64) (workload, wrong string) {
-	defer func() {
-		if what := recover(); what != nil {
-			workload, wrong = "?", fmt.Sprintf("panic: %v", what)
-			if os.Getenv("STACK") != "" {
-				wrong += "\n" + string(debug.Stack())
-			}
-		}
-	}()
-	r := run.Seed(seed, nil)
-	if len(r.Wrong) > 0 {
-		wrong = strings.ReplaceAll(r.Wrong[0], "\n", " ")
-	}
-	return r.Workload, wrong
 }

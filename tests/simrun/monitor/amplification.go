@@ -1,10 +1,6 @@
 package monitor
 
-import (
-	"fmt"
-
-	"github.com/tikvx/tikvx/ports"
-)
+import "github.com/tikvx/tikvx/ports"
 
 // Amplification measures how many requests clients sent to commit their own transactions.
 type Amplification struct {
@@ -38,14 +34,6 @@ func (m *Invariants) Submitted(req ports.Request) {
 		m.checkBroadcast(q)
 	default:
 	}
-}
-
-// Exceeds reports a violation if a transaction needed more requests per key than the given limit.
-func (a *Amplification) Exceeds(most float64) []string {
-	if a.Most <= most {
-		return nil
-	}
-	return []string{fmt.Sprintf("a transaction sent %.1f requests a key instead of at most %.1f", a.Most, most)}
 }
 
 // Amplification returns the request counts of the committed transactions.

@@ -26,5 +26,5 @@ func BenchmarkInvariants(b *testing.B) {
 		d.Submitted(q)
 		d.Executed(&ports.Header{}, q, &ports.PrewriteReply{})
 	}
-	require.Empty(b, d.Wrong())
+	require.Empty(b, d.Wrong)
 }

@@ -2,8 +2,8 @@
 //
 // # Safety invariants
 //
-// Each entry names an invariant, states it, and lists the functions that check it. Methods of [Invariants] and [Stores]
-// run at each event. Functions after a semicolon are in package check, and run at the end of a run.
+// Each entry names an invariant, states it, and lists the functions that check it. Methods of [Invariants] run at each
+// event. Functions after a semicolon are in package check, and run at the end of a run.
 //
 //   - Atomicity: a transaction commits all its keys or none (onFirstCommit, AtRest; Atomic).
 //   - Single commit_ts: all its keys have the same commit timestamp (onCommitted; Atomic).
@@ -22,8 +22,7 @@
 //     needless unknown outcomes).
 //   - Safe rollback: no client rolls back a transaction that may be committed (onResolve, onAborted).
 //   - Single primary: all requests of a transaction name the same primary key (checkPrimary, checkKey, onStatus).
-//   - Resolution by the primary: a resolver gives a lock the outcome of its primary (onResolve,
-//     checkRollbackIfNotExist).
+//   - Resolution by the primary: a resolver gives a lock the outcome of its primary (onResolve).
 //   - Lock TTL: a transaction is not rolled back as expired before its TTL has passed (checkTTLRollback).
 //   - Flush order: the generations of a pipelined transaction never decrease, and no flush follows its commit
 //     (onFlushSent; BulkLoad in package load).
@@ -31,6 +30,8 @@
 //     (SafePointMoved).
 //   - Allocated timestamps: no request has a timestamp that PD has not allocated yet (checkAllocated,
 //     checkFatalRequest).
+//   - Valid requests: no request can crash a store, or has a key outside its region (checkFatalRequest,
+//     CheckKeysInRegion).
 //   - Own writes: a transaction's reads see its buffered writes (OwnLoad in package load).
 //
 // The following rules have no check of their own here. A run detects a breach only if it also breaks an invariant
@@ -45,6 +46,10 @@
 //   - Fair locking: a statement keeps a lock only if it has read at the lock's for_update_ts or later.
 //   - Shared locks: a key has either shared holders or one exclusive holder.
 //
-// Other checkers limit costs: [Amplification] the requests per transaction, [Stores] the cost of a failover, and
-// [Recovery] the time for which calls fail because of an unhealthy store. Redundant requests are violations too.
+// # Costs
+//
+// The other checks record lapses of costs, which fail no single run; see package verdict. [Amplification] counts the
+// requests per transaction, [Stores] measures the cost of a failover, [Rounds] that of lock resolution, and [Recovery]
+// the time for which calls fail because of an unhealthy store. [Invariants] also finds redundant requests, and TTLs
+// that are too short or too long.
 package monitor

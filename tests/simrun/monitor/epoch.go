@@ -5,6 +5,7 @@ import (
 
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/simrun/verdict"
 )
 
 // staleEpoch tracks a client's use of a region epoch that a store has rejected as stale.
@@ -30,13 +31,8 @@ func provesStale(version ports.RegionVersion, f *ports.RegionFault) bool {
 }
 
 // recordStaleEpoch records the epoch of an attempt if the client sees a region error that proves it stale.
-func (a *clientState) recordStaleEpoch(t *sim.Attempt, reply ports.Reply, f *ports.RegionFault) {
-	if !provesStale(t.Header.Region, f) || !a.sees(t) {
-		return
-	}
-	_, known := a.stale[t.Header.Region]
-	a.addEvidence(evidence{reply: reply, stale: t.Header.Region, isNew: !known})
-	if !known {
+func (a *clientState) recordStaleEpoch(t *sim.Attempt, f *ports.RegionFault) {
+	if _, known := a.stale[t.Header.Region]; !known && provesStale(t.Header.Region, f) && !t.Dropped() {
 		a.stale[t.Header.Region] = staleEpoch{at: t.Client.Now(), lookups: a.lookups}
 	}
 }
@@ -54,7 +50,7 @@ func (m *Stores) checkStaleEpoch(a *clientState, t *sim.Attempt) {
 		r.sent++
 		a.stale[t.Header.Region] = r
 		if r.sent > maxStaleSends {
-			m.report(t.Client, "sends version %v of region %d for the %d. time since it was refused",
+			m.lapse(t.Client, verdict.StaleEpoch, "sends version %v of region %d for the %d. time since it was refused",
 				t.Header.Region.Epoch, t.Header.Region.ID, r.sent)
 		}
 	}

@@ -51,7 +51,7 @@ func TestExistenceAndTTLAccept(t *testing.T) {
 	} {
 		d := newDisk()
 		run(d)
-		require.Empty(t, d.Wrong(), name)
+		require.Empty(t, d.Wrong, name)
 	}
 }
 
@@ -81,6 +81,6 @@ func TestExistenceAndTTLReject(t *testing.T) {
 	} {
 		d := newDisk()
 		c.run(d)
-		require.Contains(t, strings.Join(d.Wrong(), "; "), c.what)
+		require.Contains(t, strings.Join(d.Wrong, "; "), c.what)
 	}
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/simrun/verdict"
 )
 
 // checkFatalRequest reports, at send time, a request that can crash a real store: a request with a
@@ -16,10 +17,10 @@ func (m *Invariants) checkFatalRequest(req ports.Request) {
 		return
 	}
 	if !ports.RangesOf(req).All(isOrdered) {
-		m.report("a request has a reversed range: %T", req)
+		m.Fail(verdict.ValidRequests, "a request has a reversed range: %T", req)
 	}
 	if keys := ports.KeysOf(req); req.Verb().Proposes() && keys.Repeat() {
-		m.report("a write request has a key twice: %T", req)
+		m.Fail(verdict.ValidRequests, "a write request has a key twice: %T", req)
 	}
 }
 

@@ -41,17 +41,17 @@ func TestFatalRequestsAreReported(t *testing.T) {
 		} {
 			d := newDisk()
 			d.Submitted(req)
-			require.Equal(t, wrong, len(d.Wrong()) > 0, "%T %v", req, *keys)
+			require.Equal(t, wrong, len(d.Wrong) > 0, "%T %v", req, *keys)
 		}
 	}
 	for end, wrong := range map[string]bool{"a": true, "b": false, "c": false, "": false} {
 		d := newDisk()
 		d.Submitted(&ports.RawScanRequest{Range: ports.KeyRange{Start: []byte("b"), End: []byte(end)}})
-		require.Equal(t, wrong, len(d.Wrong()) > 0, "up to %q", end)
+		require.Equal(t, wrong, len(d.Wrong) > 0, "up to %q", end)
 	}
 	for ts, wrong := range map[ports.Timestamp]bool{1000: false, 1001: true, ports.MaxTimestamp: false} {
 		d := newDisk()
 		d.Submitted(&ports.GetRequest{TS: ts})
-		require.Equal(t, wrong, len(d.Wrong()) > 0, "%d", ts)
+		require.Equal(t, wrong, len(d.Wrong) > 0, "%d", ts)
 	}
 }

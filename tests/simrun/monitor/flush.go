@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/simrun/verdict"
 )
 
 // onFlushSent checks a flush that a client sends. Generations must not decrease, and no flush may follow the commit.
@@ -13,11 +14,11 @@ func (m *Invariants) onFlushSent(q *ports.FlushRequest) {
 	t.sent++
 	switch {
 	case q.Generation < t.generation:
-		m.report("%d flushes generation %d after generation %d", t.start, q.Generation, t.generation)
+		m.Fail(verdict.FlushOrder, "%d flushes generation %d after generation %d", t.start, q.Generation, t.generation)
 	case t.commit != 0:
-		m.report("%d is committed at %d, and flushes keys", t.start, t.commit)
+		m.Fail(verdict.FlushOrder, "%d is committed at %d, and flushes keys", t.start, t.commit)
 	case t.primaryGone:
-		m.report("%d flushes keys although its client was told that its primary is not locked", t.start)
+		m.Fail(verdict.Atomicity, "%d flushes keys although its client was told that its primary is not locked", t.start)
 	}
 	t.generation = q.Generation
 }
@@ -31,8 +32,8 @@ func (m *Invariants) checkBroadcast(q *ports.BroadcastTxnStatusRequest) {
 			continue
 		}
 		if l := m.data.Lock(m.primary(t)); l != nil && l.StartTS == s.StartTS && l.MinCommitTS < s.MinCommitTS {
-			m.report("stores are told that %d is not committed below %d, its primary allows %d", s.StartTS, s.MinCommitTS,
-				l.MinCommitTS)
+			m.Fail(verdict.StableReads, "stores are told that %d is not committed below %d, its primary allows %d", s.StartTS,
+				s.MinCommitTS, l.MinCommitTS)
 		}
 	}
 }

@@ -49,11 +49,11 @@ func TestInvalidFlushesAreReported(t *testing.T) {
 			d := newDisk()
 			c.run(d)
 			if c.wrong == "" {
-				require.Empty(t, d.Wrong())
+				require.Empty(t, d.Wrong)
 				return
 			}
-			require.NotEmpty(t, d.Wrong())
-			require.Contains(t, d.Wrong()[0], c.wrong)
+			require.NotEmpty(t, d.Wrong)
+			require.Contains(t, d.Wrong[0], c.wrong)
 		})
 	}
 }

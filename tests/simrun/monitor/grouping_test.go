@@ -11,14 +11,14 @@ import (
 
 // A batch with a key of another region is a violation, although no store rejects it.
 func TestKeyOutsideRegionIsReported(t *testing.T) {
-	c := newClientScript(t)
+	c, d := newClientScript(t), newDisk()
 	c.region.Range.End = mvcc.AppendEncoded(nil, []byte("m"))
 	c.send(2, 1)
 	for _, last := range []string{"b", "n"} {
-		require.Empty(t, c.Wrong())
+		require.Empty(t, d.Wrong)
 		c.sent[2].Request = &ports.BatchGetRequest{Keys: [][]byte{[]byte("a"), []byte(last)}}
-		c.Submitted(c.sent[2])
+		d.CheckKeysInRegion(c.sent[2], &c.region)
 	}
-	require.Len(t, c.Wrong(), 1)
-	require.Contains(t, c.Wrong()[0], "sends BatchGet for keys that region 7 does not hold")
+	require.Len(t, d.Wrong, 1)
+	require.Contains(t, d.Wrong[0], "sends BatchGet for keys that region 7 does not hold")
 }

@@ -115,7 +115,7 @@ func TestInvariantsAccept(t *testing.T) {
 	} {
 		d := newDisk()
 		run(d)
-		require.Empty(t, d.Wrong(), name)
+		require.Empty(t, d.Wrong, name)
 	}
 }
 
@@ -129,7 +129,7 @@ func TestLatePrimaryLockIsExcusedOnlyAfterARollback(t *testing.T) {
 		}
 		d.lock("a", "b")
 		d.rollback("b")
-		require.Equal(t, rolledBack, len(d.Wrong()) == 0, d.Wrong())
+		require.Equal(t, rolledBack, len(d.Wrong) == 0, d.Wrong)
 	}
 }
 
@@ -195,8 +195,8 @@ func TestInvariantsReject(t *testing.T) {
 	} {
 		d := newDisk()
 		c.run(d)
-		require.NotEmpty(t, d.Wrong(), c.what)
-		require.Contains(t, strings.Join(d.Wrong(), "; "), c.what)
+		require.NotEmpty(t, d.Wrong, c.what)
+		require.Contains(t, strings.Join(d.Wrong, "; "), c.what)
 	}
 }
 
@@ -208,10 +208,22 @@ func TestStatusBelowSafePointIsIgnored(t *testing.T) {
 		d.commit(15, "a")
 		d.SafePointMoved(ports.GCState{Keyspace: ports.NullKeyspace, TxnSafePoint: safePoint, GCSafePoint: safePoint}, nil)
 		d.status("a", &ports.CheckTxnStatusReply{Action: ports.ActionLockNotExistRollback})
-		told := len(d.Wrong())
-		require.Equal(t, safePoint == 9, told > 0, "%v", d.Wrong())
+		told := len(d.Wrong)
+		require.Equal(t, safePoint == 9, told > 0, "%v", d.Wrong)
 		d.resolve(0, "a")
-		require.Equal(t, safePoint == 9, len(d.Wrong()) > told, "%v", d.Wrong())
+		require.Equal(t, safePoint == 9, len(d.Wrong) > told, "%v", d.Wrong)
+	}
+}
+
+func TestOnlyADeletionOfItsRangeMayRemoveACommit(t *testing.T) {
+	for deleted, wrong := range map[string]int{"a": 0, "b": 1} {
+		d := newDisk()
+		d.lock("a")
+		d.commit(15, "a")
+		d.Executed(&ports.Header{}, &ports.DeleteRangeRequest{Range: ports.KeyRange{Start: []byte(deleted)}}, nil)
+		delete(d.records, "a")
+		d.status("a", &ports.CheckTxnStatusReply{})
+		require.Len(t, d.Wrong, wrong, deleted)
 	}
 }
 
@@ -219,11 +231,10 @@ func TestInvariantsAtRest(t *testing.T) {
 	d := newDisk()
 	d.lock("a", "b")
 	d.commit(15, "a")
-	require.Len(t, d.AtRest(), 1)
+	d.AtRest()
+	require.Len(t, d.Wrong, 1)
 	d.commit(15, "b")
-	require.Empty(t, d.AtRest())
-	needed := d.Amplification()
-	require.Equal(t, monitor.Amplification{Requests: 3, Txns: 1, Most: 1.5}, needed)
-	require.Empty(t, needed.Exceeds(1.5))
-	require.Len(t, needed.Exceeds(1.4), 1)
+	d.AtRest()
+	require.Len(t, d.Wrong, 1)
+	require.Equal(t, monitor.Amplification{Requests: 3, Txns: 1, Most: 1.5}, d.Amplification())
 }

@@ -2,17 +2,18 @@ package monitor
 
 import (
 	"bytes"
-	"fmt"
 	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/simrun/verdict"
 )
 
 // Recovery limits how long calls to a region may fail once its leader is on a healthy store, regardless of their
 // deadlines. It also limits the rate of region lookups in PD. It monitors a simulation with one client that makes calls
 // sequentially.
 type Recovery struct {
+	verdict.Findings
 	// Splits are the region boundaries in ascending order.
 	Splits [][]byte
 	// leaderHealthy is set while the region's leader is on a healthy store.
@@ -24,12 +25,11 @@ type Recovery struct {
 	slowCalls int
 	lookups   []ports.Instant
 	// regions has the times of the PD lookups of each region.
-	regions    [][]ports.Instant
-	violations []string
+	regions [][]ports.Instant
 }
 
 const (
-	// Failing calls are a violation only if they exceed both maxFailedCalls and maxFailureTime.
+	// Failing calls are a lapse only if they exceed both maxFailedCalls and maxFailureTime.
 	maxFailedCalls = 3
 	maxFailureTime = 2 * time.Second
 	// slowCallTime is the latency above which a successful call counts as slow. Up to maxFailedCalls slow calls are
@@ -55,9 +55,9 @@ func (r *Recovery) Led(healthy bool) {
 func (r *Recovery) Ended(from, now ports.Instant, err error) {
 	if r.leaderHealthy && err == nil && now.Sub(from) > slowCallTime {
 		if r.slowCalls++; r.slowCalls > maxFailedCalls {
-			r.violations = append(r.violations, fmt.Sprintf(
+			r.Lapse(verdict.SlowRecovery,
 				"at %v: %d calls were served late although a healthy store leads; the last took %v",
-				time.Duration(now), r.slowCalls, now.Sub(from)))
+				time.Duration(now), r.slowCalls, now.Sub(from))
 		}
 	}
 	if !r.leaderHealthy || err == nil {
@@ -68,14 +68,11 @@ func (r *Recovery) Ended(from, now ports.Instant, err error) {
 		r.since = from
 	}
 	if r.failed > maxFailedCalls && now.Sub(r.since) > maxFailureTime {
-		r.violations = append(r.violations, fmt.Sprintf(
+		r.Lapse(verdict.SlowRecovery,
 			"at %v: %d calls in a row failed although a healthy store leads, since %v; the last: %v",
-			time.Duration(now), r.failed, time.Duration(r.since), err))
+			time.Duration(now), r.failed, time.Duration(r.since), err)
 	}
 }
-
-// Wrong returns the violations found so far.
-func (r *Recovery) Wrong() []string { return r.violations }
 
 // Asked implements [sim.Monitor].
 func (r *Recovery) Asked(c *sim.Client, q *ports.Query) {
@@ -86,12 +83,12 @@ func (r *Recovery) Asked(c *sim.Client, q *ports.Query) {
 	r.lookups = append(r.lookups, c.Now())
 	const most = lookupWindow + lookupBurst
 	if n := len(r.lookups) - most; n >= 0 && c.Now().Sub(r.lookups[n]) < lookupWindow*time.Second {
-		r.violations = append(r.violations, fmt.Sprintf("at %v: %d questions about regions in %v",
-			time.Duration(c.Now()), most, c.Now().Sub(r.lookups[n])))
+		r.Lapse(verdict.RepeatedLookup, "at %v: %d questions about regions in %v",
+			time.Duration(c.Now()), most, c.Now().Sub(r.lookups[n]))
 	}
 }
 
-// countLookup records a region lookup, and reports a violation if the region exceeds maxLookupsPerSec.
+// countLookup records a region lookup, and a lapse if the region exceeds maxLookupsPerSec.
 func (r *Recovery) countLookup(now ports.Instant, key []byte) {
 	region := 0
 	for region < len(r.Splits) && bytes.Compare(r.Splits[region], key) <= 0 {
@@ -103,8 +100,8 @@ func (r *Recovery) countLookup(now ports.Instant, key []byte) {
 	asked := append(r.regions[region], now)
 	r.regions[region] = asked
 	if n := len(asked) - 1 - maxLookupsPerSec; n >= 0 && now.Sub(asked[n]) < time.Second {
-		r.violations = append(r.violations, fmt.Sprintf("at %v: %d questions about the region of %q in %v",
-			time.Duration(now), maxLookupsPerSec+1, key, now.Sub(asked[n])))
+		r.Lapse(verdict.RepeatedLookup, "at %v: %d questions about the region of %q in %v",
+			time.Duration(now), maxLookupsPerSec+1, key, now.Sub(asked[n]))
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 	"github.com/tikvx/tikvx/tests/simrun/monitor"
 )
 
-// It is a violation if more than three consecutive calls fail over more than two seconds.
+// It is a lapse if more than three consecutive calls fail over more than two seconds.
 func TestRecoveryBoundsFailures(t *testing.T) {
 	failed := errors.New("failed")
 	for _, c := range []struct {
@@ -36,9 +36,9 @@ func TestRecoveryBoundsFailures(t *testing.T) {
 				call(failed)
 			}
 			if healthy {
-				require.Len(t, r.Wrong(), c.wrong, "%+v", c)
+				require.Len(t, r.Lapses, c.wrong, "%+v", c)
 			} else {
-				require.Empty(t, r.Wrong(), "%+v", c)
+				require.Empty(t, r.Lapses, "%+v", c)
 			}
 		}
 	}
@@ -59,7 +59,7 @@ func TestRecoveryBoundsLookups(t *testing.T) {
 			}
 		})
 		w.Run(w.Now().Add(time.Minute), nil)
-		require.Equal(t, wrong, len(r.Wrong()) > 0, "%v", pause)
+		require.Equal(t, wrong, len(r.Lapses) > 0, "%v", pause)
 		w.Close()
 	}
 }
@@ -69,12 +69,12 @@ func TestRecoveryBoundsSlowCalls(t *testing.T) {
 	for _, healthy := range []bool{true, false} {
 		var r monitor.Recovery
 		for i := range 4 {
-			require.Empty(t, r.Wrong(), "%d late calls", i)
+			require.Empty(t, r.Lapses, "%d late calls", i)
 			r.Led(healthy)
 			r.Ended(0, ports.Instant(39*time.Second), nil)
 			r.Ended(0, ports.Instant(time.Second), nil)
 		}
-		require.Equal(t, healthy, len(r.Wrong()) == 1)
+		require.Equal(t, healthy, len(r.Lapses) == 1)
 	}
 }
 
@@ -87,7 +87,7 @@ func TestRecoveryCountsLookupsByRegion(t *testing.T) {
 		for _, k := range []byte(keys) {
 			r.Asked(w.Client("c"), &ports.Query{Kind: ports.QueryRegion, Key: []byte{k}})
 		}
-		require.Equal(t, wrong, len(r.Wrong()) > 0, keys)
+		require.Equal(t, wrong, len(r.Lapses) > 0, keys)
 		w.Close()
 	}
 }

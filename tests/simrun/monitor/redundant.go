@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/simrun/verdict"
 )
 
 // push identifies a read timestamp and a transaction whose min_commit_ts was pushed above it.
@@ -46,7 +47,7 @@ func (m *Invariants) checkLockHit(reader ports.Timestamp, key []byte, err *ports
 		list = append(list, lockHit{lock: err.Lock.StartTS, key: string(err.Lock.Key)})
 	}
 	if list[at].n++; list[at].n > maxLockHits {
-		m.report("the read at %d meets the lock of %d on %q again, which may be ignored",
+		m.Lapse(verdict.RepeatedLockHit, "the read at %d meets the lock of %d on %q again, which may be ignored",
 			reader, list[at].lock, list[at].key)
 	}
 	m.lockHits[reader] = list
@@ -93,6 +94,7 @@ func (m *Invariants) clearLockHits(reader ports.Timestamp, key []byte) {
 // newer response.
 func (m *Invariants) Asked(client string, q *ports.Query, waiting bool) {
 	if waiting && q.Kind != ports.QueryStores && !q.Separate {
-		m.report("%s asks PD for the %v of %q, and waits for that answer already", client, q.Kind, q.Key)
+		m.Lapse(verdict.RepeatedLookup, "%s asks PD for the %v of %q, and waits for that answer already", client, q.Kind,
+			q.Key)
 	}
 }

@@ -32,7 +32,7 @@ func TestNecessaryRequestsAreAccepted(t *testing.T) {
 	d.hitLock(400, "b", 3)
 	d.hitLock(500, "b", 9) // the push applies only to the reader at 400
 	d.Asked("c", &ports.Query{Kind: ports.QueryRegion}, false)
-	require.Empty(t, d.Wrong())
+	require.Empty(t, d.Lapses)
 }
 
 // Any successful read of a key resets the count of lock hits for that key.
@@ -49,12 +49,12 @@ func TestSuccessfulReadResetsLockHits(t *testing.T) {
 		d.hitLock(400, "b", 3)
 		pass()
 	}
-	require.Empty(t, d.Wrong())
+	require.Empty(t, d.Lapses)
 	d.hitLock(400, "b", 3)
 	d.Answered(&ports.GetRequest{TS: 400, Key: []byte("a")}, &ports.GetReply{})
 	d.Answered(&ports.BatchGetRequest{TS: 400, Keys: [][]byte{[]byte("a")}}, &ports.BatchGetReply{})
 	d.hitLock(400, "b", 1)
-	require.Len(t, d.Wrong(), 1)
+	require.Len(t, d.Lapses, 1)
 }
 
 func TestRedundantRequestsAreReported(t *testing.T) {
@@ -62,11 +62,11 @@ func TestRedundantRequestsAreReported(t *testing.T) {
 	d.lock("a", "b")
 	d.status("a", &ports.CheckTxnStatusReply{Action: ports.ActionMinCommitTSPushed})
 	d.hitLock(400, "b", 4)
-	require.Len(t, d.Wrong(), 1)
-	require.Contains(t, d.Wrong()[0], "on \"b\" again, which may be ignored")
+	require.Len(t, d.Lapses, 1)
+	require.Contains(t, d.Lapses[0].Text, "on \"b\" again, which may be ignored")
 
 	d = newDisk()
 	d.Asked("c", &ports.Query{Kind: ports.QueryRegion, Key: []byte("a")}, true)
-	require.Len(t, d.Wrong(), 1)
-	require.Contains(t, d.Wrong()[0], "waits for that answer already")
+	require.Len(t, d.Lapses, 1)
+	require.Contains(t, d.Lapses[0].Text, "waits for that answer already")
 }

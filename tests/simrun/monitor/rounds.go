@@ -2,12 +2,12 @@ package monitor
 
 import (
 	"bytes"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/simrun/verdict"
 )
 
 // Rounds checks that one round of lock resolution is enough. A request that met locks of finished transactions may be
@@ -15,12 +15,10 @@ import (
 // running transactions may remain. So may pessimistic locks, which a delayed request can acquire again. A pessimistic
 // lock request need not wait for a store that is too busy to return a transaction's status.
 type Rounds struct {
-	data Columns
-	// sent tracks the attempts of routed calls. If shared is set, a [Stores] monitor updates sent.
-	sent       *attempts
-	shared     bool
-	blocked    map[sim.Caller]*blockedCall
-	violations []string
+	verdict.Findings
+	data    Columns
+	sent    attempts
+	blocked map[sim.Caller]*blockedCall
 }
 
 // blockedCall holds the locks that blocked the latest attempt of a routed call.
@@ -40,28 +38,12 @@ type blockingLock struct {
 
 // NewRounds returns a monitor of the given data.
 func NewRounds(data Columns) *Rounds {
-	return &Rounds{data: data, sent: &attempts{}, blocked: map[sim.Caller]*blockedCall{}}
+	return &Rounds{data: data, sent: attempts{}, blocked: map[sim.Caller]*blockedCall{}}
 }
-
-// NewRoundsBeside is like [NewRounds], but shares the attempt tracking of stores, which must monitor the same run. Pass
-// each reply to the new monitor before passing it to stores.
-func NewRoundsBeside(stores *Stores, data Columns) *Rounds {
-	m := NewRounds(data)
-	m.sent, m.shared = &stores.sent, true
-	return m
-}
-
-// Wrong returns the violations found so far, at most 32.
-func (m *Rounds) Wrong() []string { return m.violations }
 
 // Submitted checks an attempt against the locks that blocked the call's previous attempt.
 func (m *Rounds) Submitted(a *sim.Attempt) {
-	if !m.shared {
-		m.sent.begin(a)
-	}
-	if len(m.blocked) == 0 {
-		return
-	}
+	m.sent[a.Caller] = a.Sent
 	if e, ok := m.blocked[a.Caller]; ok {
 		delete(m.blocked, a.Caller)
 		m.checkRetry(a, e)
@@ -85,11 +67,8 @@ func (m *Rounds) checkRetry(a *sim.Attempt, e *blockedCall) {
 			slices.Contains(a.Header.ResolvedLocks, o.start) || slices.Contains(a.Header.CommittedLocks, o.start) {
 			continue
 		}
-		if len(m.violations) < 32 {
-			m.violations = append(m.violations, fmt.Sprintf(
-				"%s at %v: sends %s again although the lock of %d on %q is still there",
-				a.Client.Name(), time.Duration(a.Client.Now()), a.Request.Verb().Command().Name, o.start, o.key))
-		}
+		m.Lapse(verdict.RetryUnresolved, "%s at %v: sends %s again although the lock of %d on %q is still there",
+			a.Client.Name(), time.Duration(a.Client.Now()), a.Request.Verb().Command().Name, o.start, o.key)
 	}
 }
 
@@ -99,13 +78,13 @@ func (m *Rounds) Answered(a *sim.Attempt, reply ports.Reply) {
 	if q, ok := a.Request.(*ports.CheckTxnStatusRequest); ok && len(m.blocked) > 0 {
 		m.recordStatus(a.Client, q.LockTS, reply)
 	}
-	if ports.FaultOf(reply) == nil {
+	if m.sent.end(a) && ports.FaultOf(reply) == nil {
 		m.recordReplyLocks(a, reply)
 	}
-	if !m.shared {
-		m.sent.end(a)
-	}
 }
+
+// Unanswered records that an attempt got no reply.
+func (m *Rounds) Unanswered(a *sim.Attempt) { m.sent.end(a) }
 
 // recordReplyLocks records the locks in a reply.
 func (m *Rounds) recordReplyLocks(a *sim.Attempt, reply ports.Reply) {
@@ -162,9 +141,6 @@ func (m *Rounds) recordLocks(a *sim.Attempt, errs []ports.KeyError) {
 // recordLock records a lock that blocked an attempt.
 func (m *Rounds) recordLock(a *sim.Attempt, err *ports.KeyError) {
 	if err == nil || err.Kind != ports.KeyLocked || len(err.Lock.Shared) > 0 || err.Lock.Pessimistic() {
-		return
-	}
-	if !m.sent.isLatest(a) {
 		return
 	}
 	e := m.blocked[a.Caller]

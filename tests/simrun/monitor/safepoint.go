@@ -4,20 +4,21 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/simrun/verdict"
 )
 
 // SafePointMoved checks a GC state after a change. Safe points must not decrease, and the GC safe point
 // must not exceed the txn safe point. The null keyspace's GC safe point lets stores delete data, so it may advance only
-// if no lock remains at or below it. locks lists all locks in the cluster.
+// if no lock remains below it. A lock at the safe point commits above it. locks lists all locks in the cluster.
 func (m *Invariants) SafePointMoved(now ports.GCState, locks []ports.Lock) {
 	last := m.safePoints[now.Keyspace]
 	m.safePoints[now.Keyspace] = now
 	if now.TxnSafePoint < last.TxnSafePoint || now.GCSafePoint < last.GCSafePoint {
-		m.report("safe points of keyspace %d went back from %d and %d to %d and %d", now.Keyspace, last.TxnSafePoint,
-			last.GCSafePoint, now.TxnSafePoint, now.GCSafePoint)
+		m.Fail(verdict.SafePointOrder, "safe points of keyspace %d went back from %d and %d to %d and %d", now.Keyspace,
+			last.TxnSafePoint, last.GCSafePoint, now.TxnSafePoint, now.GCSafePoint)
 	}
 	if now.GCSafePoint > now.TxnSafePoint {
-		m.report("GC safe point %d is beyond txn safe point %d", now.GCSafePoint, now.TxnSafePoint)
+		m.Fail(verdict.SafePointOrder, "GC safe point %d is beyond txn safe point %d", now.GCSafePoint, now.TxnSafePoint)
 	}
 	m.checkGCDelay(last, now)
 	if now.GCSafePoint == last.GCSafePoint || now.Keyspace != ports.NullKeyspace {
@@ -33,8 +34,8 @@ func (m *Invariants) SafePointMoved(now ports.GCState, locks []ports.Lock) {
 
 // checkLeftoverLock reports a lock that GC should have resolved.
 func (m *Invariants) checkLeftoverLock(l *ports.Lock, safePoint ports.Timestamp) {
-	if l.StartTS != 0 && l.StartTS <= safePoint {
-		m.report("GC safe point %d passed a lock of %d", safePoint, l.StartTS)
+	if l.StartTS != 0 && l.StartTS < safePoint {
+		m.Fail(verdict.SafePointOrder, "GC safe point %d passed a lock of %d", safePoint, l.StartTS)
 	}
 }
 
@@ -70,13 +71,13 @@ func (m *Invariants) checkGCDelay(last, now ports.GCState) {
 	}
 	for _, first := range m.advances {
 		if waited := at - first.at; first.ts >= now.GCSafePoint && waited < m.collectors.Wait.Milliseconds() {
-			m.report("GC safe point %d follows the txn safe point after %d ms", now.GCSafePoint, waited)
+			m.Fail(verdict.GCNotice, "GC safe point %d follows the txn safe point after %d ms", now.GCSafePoint, waited)
 		}
 		if first.ts >= now.GCSafePoint {
 			break
 		}
 	}
 	if age := at - now.GCSafePoint.Physical(); age < m.collectors.Age.Milliseconds() {
-		m.report("GC safe point %d is %d ms old", now.GCSafePoint, age)
+		m.Fail(verdict.GCNotice, "GC safe point %d is %d ms old", now.GCSafePoint, age)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/simrun/verdict"
 )
 
 // lockExpiry is the physical time, in milliseconds, after which a lock is expired
@@ -95,17 +96,8 @@ func (m *Invariants) checkRollbackIfNotExist(q *ports.CheckTxnStatusRequest) {
 		m.expiries[q.LockTS] = end
 	}
 	if q.RollbackIfNotExist && int64(end) >= m.allocated().Physical() {
-		m.report("%d is to be rolled back unless it is found, and no client has seen an expired lock of it", q.LockTS)
-	}
-}
-
-// SubmittedByOwner is like [Invariants.Submitted], for a status check by the client that has prewritten the
-// transaction. That client is querying the outcome of its own commit. It may roll the transaction back once the minimum
-// TTL has passed, even if another client has seen a lock with a longer TTL.
-func (m *Invariants) SubmittedByOwner(q *ports.CheckTxnStatusRequest) {
-	m.checkFatalRequest(q)
-	if q.LockTS.Physical()+m.minTTL.Milliseconds() >= m.allocated().Physical() {
-		m.checkRollbackIfNotExist(q)
+		m.Lapse(verdict.EarlyRollback,
+			"%d is to be rolled back unless it is found, and no client has seen an expired lock of it", q.LockTS)
 	}
 }
 
@@ -116,10 +108,9 @@ func (m *Invariants) Locking(q *ports.PrewriteRequest, at ports.Instant) {
 	if t.began == 0 {
 		t.began = at
 	}
-	knownAge := m.age(q.StartTS, at) - m.delays[q.StartTS]
-	t.newLockTTL = max(t.newLockTTL, time.Duration(q.TTL)*time.Millisecond-knownAge)
+	t.newLockTTL = max(t.newLockTTL, time.Duration(q.TTL)*time.Millisecond-m.age(q.StartTS, at))
 	if age := at.Sub(t.began).Milliseconds(); int64(q.TTL) < age {
-		m.report("%d locks keys for %d ms after its start, which is %d ms ago", q.StartTS, q.TTL, age)
+		m.Lapse(verdict.ShortTTL, "%d locks keys for %d ms after its start, which is %d ms ago", q.StartTS, q.TTL, age)
 	}
 }
 
@@ -147,14 +138,6 @@ func (m *Invariants) Clock(ts ports.Timestamp, at ports.Instant) {
 	m.clockOffset = max(m.clockOffset, physical(ts)-time.Duration(at))
 }
 
-// Delivered records that a timestamp has reached its client. The client cannot know how long the response took, so it
-// counts the age of a transaction from this instant.
-func (m *Invariants) Delivered(ts ports.Timestamp, at ports.Instant) {
-	if delay := m.age(ts, at); delay > ttlTolerance {
-		m.delays[ts] = delay
-	}
-}
-
 // age returns the age of a transaction at the given instant, by PD's clock.
 func (m *Invariants) age(start ports.Timestamp, at ports.Instant) time.Duration {
 	m.Clock(m.allocated(), at)
@@ -177,12 +160,14 @@ func (m *Invariants) Renewed(q *ports.TxnHeartBeatRequest, at ports.Instant) {
 	t := m.txn(q.StartTS)
 	t.beatPending = true
 	if age := at.Sub(t.began).Milliseconds(); t.began != 0 && int64(q.AdviseLockTTL) < age {
-		m.report("%d asks for a life of %d ms after its start, which is %d ms ago", q.StartTS, q.AdviseLockTTL, age)
+		m.Lapse(verdict.ShortTTL, "%d asks for a life of %d ms after its start, which is %d ms ago", q.StartTS,
+			q.AdviseLockTTL, age)
 	}
 	age := m.age(q.StartTS, at)
 	ttl := time.Duration(q.AdviseLockTTL)*time.Millisecond - age
 	if t.newLockTTL > 0 && ttl > max(t.newLockTTL, 3*age)+ttlTolerance {
-		m.report("%d asks for another %v, %v after its start; its new locks live for %v", q.StartTS, ttl, age, t.newLockTTL)
+		m.Lapse(verdict.LongTTL, "%d asks for another %v, %v after its start; its new locks live for %v", q.StartTS, ttl,
+			age, t.newLockTTL)
 	}
 }
 
@@ -200,6 +185,7 @@ func (m *Invariants) Prolonged(q *ports.TxnHeartBeatRequest, r *ports.TxnHeartBe
 func (m *Invariants) Working(start ports.Timestamp, at ports.Instant) {
 	t := m.txn(start)
 	if t.lockedAt != 0 && !t.beatPending && at.Sub(t.lockedAt) > t.ttl+heartbeatGrace {
-		m.report("the lock of %d was to live for %v, %v ago, and is not kept alive", start, t.ttl, at.Sub(t.lockedAt))
+		m.Lapse(verdict.NoHeartbeat, "the lock of %d was to live for %v, %v ago, and is not kept alive", start, t.ttl,
+			at.Sub(t.lockedAt))
 	}
 }

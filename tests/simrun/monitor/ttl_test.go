@@ -48,36 +48,26 @@ func TestRollbackIfNotExistNeedsExpiredLock(t *testing.T) {
 		m := monitor()
 		shown(m, 899)[name]()
 		m.Submitted(order)
-		require.Empty(t, m.Wrong(), name)
+		require.Empty(t, m.Lapses, name)
 
 		m = monitor()
 		shown(m, 900)[name]()
 		m.Submitted(&ports.CheckTxnStatusRequest{LockTS: ts(start), CurrentTS: now})
-		require.Empty(t, m.Wrong(), name)
+		require.Empty(t, m.Lapses, name)
 		m.Submitted(order)
-		require.Len(t, m.Wrong(), 1, name)
-		require.Contains(t, m.Wrong()[0], "is to be rolled back unless it is found")
+		require.Len(t, m.Lapses, 1, name)
+		require.Contains(t, m.Lapses[0].Text, "is to be rolled back unless it is found")
 	}
 	m := monitor()
 	m.Submitted(order)
-	require.Len(t, m.Wrong(), 1, "no client has seen a lock")
+	require.Len(t, m.Lapses, 1, "no client has seen a lock")
 
 	m = monitor()
 	m.LocksLive(899 * time.Millisecond)
 	m.Submitted(&ports.CheckTxnStatusRequest{LockTS: ts(start), CurrentTS: now})
 	shown(m, 900)["get"]()
 	m.Submitted(order)
-	require.Empty(t, m.Wrong(), "a query of the outcome began before any lock was seen")
-
-	for minTTL, wrong := range map[time.Duration]int{899 * time.Millisecond: 0, 900 * time.Millisecond: 1} {
-		m = monitor()
-		m.LocksLive(minTTL)
-		shown(m, 2000)["get"]()
-		m.SubmittedByOwner(order)
-		require.Len(t, m.Wrong(), wrong, "the owner waits for the minimum TTL")
-		m.Submitted(order)
-		require.Len(t, m.Wrong(), wrong+1, "other clients wait for the lock")
-	}
+	require.Empty(t, m.Lapses, "a query of the outcome began before any lock was seen")
 }
 
 // A lock must not be expired when it is written, even if the write happens long after start_ts.
@@ -88,10 +78,10 @@ func TestNewLockMustNotBeExpired(t *testing.T) {
 	d.Locking(prewrite(5), at(0))
 	d.Locking(prewrite(5), at(5))
 	d.Locking(prewrite(9), at(9))
-	require.Empty(t, d.Wrong())
+	require.Empty(t, d.Lapses)
 	d.Locking(prewrite(5), at(6))
-	require.Len(t, d.Wrong(), 1)
-	require.Contains(t, d.Wrong()[0], "10 locks keys for 5 ms after its start, which is 6 ms ago")
+	require.Len(t, d.Lapses, 1)
+	require.Contains(t, d.Lapses[0].Text, "10 locks keys for 5 ms after its start, which is 6 ms ago")
 }
 
 // A transaction that runs longer than its locks' TTL must send heartbeats.
@@ -112,13 +102,13 @@ func TestLongTxnMustSendHeartbeats(t *testing.T) {
 	d.Working(10, at(5000))
 	d.Locked(q, &ports.PrewriteReply{}, at(5000))
 	d.Working(10, at(6000))
-	require.Empty(t, d.Wrong())
+	require.Empty(t, d.Lapses)
 	d.Working(10, at(6001))
-	require.Len(t, d.Wrong(), 1)
-	require.Contains(t, d.Wrong()[0], "the lock of 10 was to live for 400ms, 1.001s ago, and is not kept alive")
+	require.Len(t, d.Lapses, 1)
+	require.Contains(t, d.Lapses[0].Text, "the lock of 10 was to live for 400ms, 1.001s ago, and is not kept alive")
 	d.Renewed(&ports.TxnHeartBeatRequest{StartTS: 10, AdviseLockTTL: 4400}, at(6001))
 	d.Working(10, at(9000))
-	require.Len(t, d.Wrong(), 1)
+	require.Len(t, d.Lapses, 1)
 }
 
 // After a heartbeat, the checker uses the TTL that the reply returned.
@@ -134,12 +124,12 @@ func TestHeartbeatExtendsTTL(t *testing.T) {
 	d.Renewed(beat, at(200))
 	d.Prolonged(beat, &ports.TxnHeartBeatReply{TTL: 600}, at(200))
 	d.Working(10, at(1200))
-	require.Empty(t, d.Wrong())
+	require.Empty(t, d.Lapses)
 	d.Working(10, at(1201))
-	require.Len(t, d.Wrong(), 1)
+	require.Len(t, d.Lapses, 1)
 	d.Renewed(&ports.TxnHeartBeatRequest{StartTS: 10, AdviseLockTTL: 1}, at(300))
-	require.Len(t, d.Wrong(), 2)
-	require.Contains(t, d.Wrong()[1], "10 asks for a life of 1 ms after its start, which is 300 ms ago")
+	require.Len(t, d.Lapses, 2)
+	require.Contains(t, d.Lapses[1].Text, "10 asks for a life of 1 ms after its start, which is 300 ms ago")
 }
 
 // A heartbeat's TTL is limited by a new lock's TTL and by the transaction's age. PD's clock is ahead of the simulated
@@ -156,22 +146,7 @@ func TestHeartbeatTTLIsLimited(t *testing.T) {
 		d.now = start
 		d.Locking(&ports.PrewriteRequest{StartTS: start, TTL: 3000}, at(0))
 		d.Renewed(&ports.TxnHeartBeatRequest{StartTS: start, AdviseLockTTL: c.ttl}, at(c.beaten))
-		require.Len(t, d.Wrong(), c.wrong, "%+v", c)
-	}
-}
-
-// A client counts its first lock's TTL from the arrival of its start_ts. A later heartbeat may ask for that TTL, and
-// no more.
-func TestSlowTimestampShortensFirstLock(t *testing.T) {
-	at := func(ms int) ports.Instant { return ports.Instant(0).Add(time.Duration(ms) * time.Millisecond) }
-	for ttl, wrong := range map[uint64]int{5000: 0, 5100: 1} {
-		d := newDisk()
-		d.now = ports.ComposeTimestamp(9000, 0)
-		d.Clock(d.now, at(0))
-		d.Delivered(d.now, at(300))
-		d.Locking(&ports.PrewriteRequest{StartTS: d.now, TTL: 4200}, at(500))
-		d.Renewed(&ports.TxnHeartBeatRequest{StartTS: d.now, AdviseLockTTL: ttl}, at(1000))
-		require.Len(t, d.Wrong(), wrong, "TTL %d", ttl)
+		require.Len(t, d.Lapses, c.wrong, "%+v", c)
 	}
 }
 
@@ -183,5 +158,5 @@ func TestTxnAgeCountsFromStartTS(t *testing.T) {
 	d.Clock(d.now, at(0))
 	d.Locking(&ports.PrewriteRequest{StartTS: d.now, TTL: 1100}, at(600))
 	d.Renewed(&ports.TxnHeartBeatRequest{StartTS: d.now, AdviseLockTTL: 2100}, at(1100))
-	require.Empty(t, d.Wrong())
+	require.Empty(t, d.Lapses)
 }

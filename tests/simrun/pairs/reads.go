@@ -8,6 +8,7 @@ import (
 
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/simrun/verdict"
 )
 
 // value is the state of a key. The zero value is an absent key.
@@ -47,7 +48,7 @@ func (c *caller) readsOfBatch(keys []string, pairs []app.KV) []read {
 		reads = append(reads, r)
 	}
 	if len(pairs) > 0 {
-		c.failf("the key %q is out of order, or is not a key of the call", pairs[0].Key)
+		c.failf(verdict.Documented, "the key %q is out of order, or is not a key of the call", pairs[0].Key)
 	}
 	return reads
 }
@@ -71,7 +72,7 @@ func (s *step) scanned(keys []string) []string {
 func (c *caller) readsOfScan(s *step, keys []string, pairs []app.KV) []read {
 	reads := c.readsOfBatch(s.scanned(keys), pairs)
 	if s.has("Limit") && len(pairs) > s.limit() {
-		c.failf("%d pairs exceed the limit", len(pairs))
+		c.failf(verdict.Documented, "%d pairs exceed the limit", len(pairs))
 	}
 	for s.has("Limit") && len(pairs) >= s.limit() && len(reads) > 0 && !reads[len(reads)-1].found {
 		reads = reads[:len(reads)-1]
@@ -79,7 +80,7 @@ func (c *caller) readsOfScan(s *step, keys []string, pairs []app.KV) []read {
 	for i := range reads {
 		reads[i].unseen = s.has("KeysOnly")
 		if reads[i].unseen && reads[i].data != "" {
-			c.failf("KeysOnly returns a value")
+			c.failf(verdict.Documented, "KeysOnly returns a value")
 		}
 	}
 	if first := slices.IndexFunc(reads, func(r read) bool { return r.found }); s.has("Sample") && first >= 0 {

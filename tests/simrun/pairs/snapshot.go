@@ -13,6 +13,7 @@ import (
 	"github.com/tikvx/tikvx/app/query"
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/simrun/verdict"
 )
 
 // snapshotRead is a call of a snapshot.
@@ -38,7 +39,7 @@ func (c *caller) withSnapshot(source string, opts []app.SnapshotOption, f func(*
 	acknowledged := c.acknowledged[""]
 	fresh := func(_ context.Context, snap *app.Snapshot) error {
 		if snap.TS() < acknowledged {
-			c.failf("stale snapshot: at %d, after a commit at %d", snap.TS(), acknowledged)
+			c.failf(verdict.FreshReads, "stale snapshot: at %d, after a commit at %d", snap.TS(), acknowledged)
 		}
 		return f(snap)
 	}
@@ -108,7 +109,7 @@ func (c *caller) isCheckedConflict(s *step, err error) bool {
 	}
 	if c.checkErrorKey(e, func(k string) bool { return slices.Contains(keys, k) }); e.Key == nil &&
 		s.call.names[0] != "Coprocess" { // the coprocessor reports the conflict as a text
-		c.failf("Error.Key is missing: %v", e)
+		c.failf(verdict.ErrorKey, "Error.Key is missing: %v", e)
 	}
 	return true
 }
@@ -197,7 +198,7 @@ func snapshotHold(c *caller, s *step, snap *app.Snapshot) ([]read, error) {
 	reads, err := snapshotGet(c, s, snap)
 	select {
 	case <-hold.Lost():
-		c.failf("the hold is lost")
+		c.failf(verdict.GC, "the hold is lost")
 	default:
 	}
 	if releaseErr := hold.Release(c.ctx); err == nil {
@@ -292,7 +293,7 @@ func (c *caller) split(s *step) error {
 	bound := c.world.Boundary([]byte(c.prefix + s.key()))
 	if err == nil && c.plan.weather == calm &&
 		!slices.ContainsFunc(c.world.Regions(), func(r ports.Region) bool { return bytes.Equal(r.Range.Start, bound) }) {
-		c.failf("no region starts at the key")
+		c.failf(verdict.Documented, "no region starts at the key")
 	}
 	return err
 }
@@ -314,15 +315,15 @@ func (c *caller) inspectClient(*step) error {
 	c.expect("the number of cached regions", len(c.db.CachedRegions(1000)), c.db.Usage().Regions)
 	select {
 	case <-c.db.Done():
-		c.failf("an open client is done")
+		c.failf(verdict.Documented, "an open client is done")
 	default:
 	}
 	if c.db.Health(); ts <= before {
-		c.failf("the timestamp %d is not above %d", ts, before)
+		c.failf(verdict.FreshReads, "the timestamp %d is not above %d", ts, before)
 	}
 	for _, w := range c.db.Waiting() {
 		if !slices.Contains(c.keys, string(w.Key)) {
-			c.failf("a wait has the unknown key %q", w.Key)
+			c.failf(verdict.Documented, "a wait has the unknown key %q", w.Key)
 		}
 	}
 	return err

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/tests/simrun/verdict"
 )
 
 // savepoint is a savepoint, with the model's state at it.
@@ -171,7 +172,7 @@ func (c *caller) inspectTxn(s *step) error {
 	entry, err := t.Written([]byte(s.key()))
 	w, written := t.writes[s.key()]
 	if t.ReadOnly() && (len(t.locked) > 0 || w.found && w.marks == 0) {
-		c.failf("a transaction with writes or locks is ReadOnly")
+		c.failf(verdict.Documented, "a transaction with writes or locks is ReadOnly")
 	}
 	if errors.Is(err, app.ErrNotFound) && (!written || t.pipelined) {
 		return nil

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/tests/simrun/verdict"
 )
 
 // identify gets and checks the transaction's ID. The step is skipped if ID fails because the transaction has no primary
@@ -20,7 +21,7 @@ func (c *caller) identify(*step) error {
 	case err != nil:
 		return err
 	case id.StartTS != t.start || !t.touched[string(id.Primary)]:
-		c.failf("the ID is %v", id)
+		c.failf(verdict.Documented, "the ID is %v", id)
 	}
 	t.id, t.maybeLocked[string(id.Primary)] = &id, true
 	return nil
@@ -38,7 +39,7 @@ func (c *caller) commit(*step) error {
 	case t.aborted:
 		t.ended = true
 		if err == nil && t.hasWrites() {
-			c.failf("an aborted transaction commits")
+			c.failf(verdict.TrueOutcomes, "an aborted transaction commits")
 		} else if err != nil && !errors.Is(err, app.ErrTxnAborted) {
 			_ = c.checkError(nil, err)
 		}
@@ -69,7 +70,7 @@ func (c *caller) checkCommit(commit app.Commit, err error) error {
 		"TwoPhaseOnly":   commit.Mode != app.OnePhase && commit.Mode != app.AsyncCommit,
 	} {
 		if has(option) && t.hasWrites() && !holds {
-			c.failf("the commit %+v ignores %s", commit, option)
+			c.failf(verdict.OptionsApply, "the commit %+v ignores %s", commit, option)
 		}
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/tests/simrun/verdict"
 )
 
 // Configure always accepts the options in alwaysLate, and accepts those in optimisticLate until the transaction is
@@ -56,7 +57,7 @@ func (c *caller) configure(s *step) error {
 	case err != nil:
 		return err
 	case mustRefuse:
-		c.failf("it succeeds, although the manual says ErrMisuse")
+		c.failf(verdict.Refusals, "it succeeds, although the manual says ErrMisuse")
 	}
 	t.late, t.options = append(t.late, s.late...), t.options.with(s.late...)
 	t.pessimistic, c.scopes.txn = t.options.has("Pessimistic"), c.scopes.txn.union(t.options)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/tests/simrun/verdict"
 )
 
 // txnView returns the view that collects the transaction's reads of unlocked keys. It creates the view if there is
@@ -35,7 +36,7 @@ func (c *caller) sawOver(writes map[string]write, reads []read) {
 		switch {
 		case written:
 			if !r.is(w.value) {
-				c.failf("wrong read: %q is %v, not the transaction's own write %v", r.key, r.value, w.value)
+				c.failf(verdict.OwnWrites, "wrong read: %q is %v, not the transaction's own write %v", r.key, r.value, w.value)
 			}
 			continue
 		case t.pessimistic && (locked || t.maybeLocked[r.key]):
@@ -57,7 +58,7 @@ func (c *caller) sawLocked(r read, certain bool) {
 	if !certain || !c.healthy() {
 		c.newView(c.txn.start, c.latest(), r)
 	} else if want := c.newest(r.key); !r.is(want) {
-		c.failf("wrong read: the locked key %q is %v, not %v", r.key, r.value, want)
+		c.failf(verdict.Locks, "wrong read: the locked key %q is %v, not %v", r.key, r.value, want)
 	}
 }
 

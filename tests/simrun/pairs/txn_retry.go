@@ -7,6 +7,7 @@ import (
 
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/simrun/verdict"
 )
 
 // recordWaits records a lock call that has ended with err, for [caller.checkRetryLocks]. The model does not know
@@ -80,10 +81,10 @@ func (c *caller) checkRetryLocks(last *txn) {
 			must, may = last.awaited[k]
 		}
 		if held[k] && !may || !held[k] && must && !gaveUp && c.plan.weather == calm {
-			c.failf("whether the attempt begins with a lock on %q is %v", k, held[k])
+			c.failf(verdict.RetryLocks, "whether the attempt begins with a lock on %q is %v", k, held[k])
 		}
 		if must && len(held) > 0 && !slices.Contains(c.requested[t.start], k) {
-			c.failf("the attempt begins with locks, but has not requested %q", k)
+			c.failf(verdict.RetryLocks, "the attempt begins with locks, but has not requested %q", k)
 		}
 		t.touched[k], t.maybeLocked[k] = may, may
 	}

@@ -56,8 +56,8 @@ func transact(b *testing.B, n int, seed uint64) uint64 {
 	}
 	w.Run(ports.Never, func() bool { return done == clients*tasks })
 	w.Run(w.Now().Add(time.Second), nil) // secondaries are committed in the background
-	require.Empty(b, o.invariants.Wrong())
-	require.Empty(b, o.invariants.AtRest())
+	o.invariants.AtRest()
+	require.Empty(b, o.invariants.Wrong)
 	require.Empty(b, h.Wrong(keys, load.Kept{World: w}))
 	return w.Events()
 }

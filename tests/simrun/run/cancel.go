@@ -28,10 +28,13 @@ const maxCancelDelay = 2 * time.Millisecond
 // cancelAtCommitPoint cancels the call that has just sent a request that can commit its transaction, if the workload
 // selected that call for cancellation. It cancels immediately, while the request or the response is in flight, or just
 // after the response.
-func (r *simulation) cancelAtCommitPoint() {
+func (r *workloadScenario) cancelAtCommitPoint() {
 	task := r.observer.committer
+	if task == nil {
+		return
+	}
 	r.observer.committer = nil
-	user := r.users[task.Name()]
+	user := r.user(task.Name())
 	if user == nil {
 		return
 	}

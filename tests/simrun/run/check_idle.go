@@ -1,52 +1,49 @@
 package run
 
 import (
-	"fmt"
+	"slices"
 	"time"
 
-	"github.com/tikvx/tikvx/app"
-	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/tests/simrun/verdict"
 )
 
 // shortRegionTTL is the maximum region cache TTL for which a run waits until unused regions are evicted.
 const shortRegionTTL = 2 * time.Second
 
+// living returns the clients that have not crashed.
+func (r *workloadScenario) living() []openClient {
+	return slices.DeleteFunc(slices.Clone(r.opened), func(o openClient) bool { return o.process.Crashed() })
+}
+
 // checkIdle leaves the clients idle in the healed cluster. Their resource usage must return to its initial level.
-func (r *simulation) checkIdle() {
-	began := r.world.Now()
-	for _, o := range r.opened {
-		if o.process.Crashed() {
-			continue
-		}
-		idle := func() bool { return o.db.Usage().Operations+o.db.Usage().Cleaning == 0 && o.process.Pending() == 0 }
-		if !r.runUntil(began.Add(drainTime), idle) {
-			r.failf("%s is not idle %v after its last call: %d operations, %d requests", o.process.Name(), drainTime,
-				o.db.Usage().Operations, o.process.Pending())
-		}
+func (r *workloadScenario) checkIdle() {
+	for _, o := range r.living() {
+		r.await("the background work of "+o.process.Name(), usualTime, func() bool {
+			return o.db.Usage().Operations+o.db.Usage().Cleaning == 0 && o.process.Pending() == 0
+		})
 	}
-	if r.knobs.RegionTTL <= shortRegionTTL {
-		forgotten := r.world.Now().Add(r.knobs.RegionTTL + r.knobs.RegionTTLJitter + shortRegionTTL)
-		r.runUntil(forgotten, func() bool { return false })
+	k := &r.knobs
+	if k.RegionTTL <= shortRegionTTL {
+		r.runFor(k.RegionTTL + k.RegionTTLJitter + shortRegionTTL)
 	}
-	r.runUntil(r.healed.Add(2*drift), func() bool { return false }) // let the clock catch up with the timestamps
-	for _, o := range r.opened {
-		if !o.process.Crashed() {
-			r.checkClockEstimate(o.db, healthyDrift)
-			for _, excess := range checkIdleUsage(o.db.Usage(), &r.knobs) {
-				r.failf("%s %s", o.process.Name(), excess)
-			}
+	r.runUntil(r.healed.Add(2*drift), nil) // let the clock catch up with the timestamps
+	for _, o := range r.living() {
+		r.checkClockEstimate(o.db, healthyDrift)
+		if u := o.db.Usage(); u.Txns > k.TxnStatusEntries || u.Regions > 0 && k.RegionTTL <= shortRegionTTL {
+			r.lapsef(verdict.Memory, "%s keeps %d unused regions, and the status of %d transactions", o.process.Name(),
+				u.Regions, u.Txns)
 		}
 	}
 }
 
-// checkIdleUsage checks the cache sizes of an idle client against their limits.
-func checkIdleUsage(u app.Usage, k *sm.Knobs) []string {
-	var wrong []string
-	if u.Txns > k.TxnStatusEntries {
-		wrong = append(wrong, fmt.Sprintf("keeps the status of %d transactions instead of %d", u.Txns, k.TxnStatusEntries))
+// closeClients closes every client that has not crashed. No store request or PD query may stay pending.
+func (r *workloadScenario) closeClients() {
+	living := r.living()
+	for _, o := range living {
+		r.spawn(o.process.Name()+".close", func(*sim.Task) { r.must("Close", usualTime, o.db.Close) })
 	}
-	if u.Regions > 0 && k.RegionTTL <= shortRegionTTL {
-		wrong = append(wrong, fmt.Sprintf("keeps %d regions that were not used for %v", u.Regions, k.RegionTTL))
-	}
-	return wrong
+	r.await("the requests of closed clients", usualTime, func() bool {
+		return r.idle() && !slices.ContainsFunc(living, func(o openClient) bool { return o.process.Pending() > 0 })
+	})
 }

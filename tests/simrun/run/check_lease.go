@@ -3,7 +3,6 @@ package run
 import (
 	"bytes"
 	"encoding/binary"
-	"fmt"
 	"slices"
 	"strconv"
 	"time"
@@ -12,6 +11,7 @@ import (
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/lease"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/simrun/verdict"
 )
 
 // leaseHistory holds what the candidates for a lease have done, and checks it against the versions in the stores.
@@ -23,8 +23,8 @@ type leaseHistory struct {
 	// clock lists samples of PD's time, oldest first.
 	clock []clockSample
 	// records lists the versions of the lease's key, oldest first. checkRecords sets it.
-	records    []leaseRecord
-	violations []string
+	records  []leaseRecord
+	findings *verdict.Findings
 }
 
 // fencedWrite is one call of [lease.Lease.Update].
@@ -44,10 +44,8 @@ type clockSample struct {
 // leaseRecord is a version of a lease's key. A deletion has only its commit timestamp.
 type leaseRecord struct{ commit, token, expires ports.Timestamp }
 
-func (h *leaseHistory) failf(format string, args ...any) {
-	if text := fmt.Sprintf(format, args...); !slices.Contains(h.violations, text) {
-		h.violations = append(h.violations, text)
-	}
+func (h *leaseHistory) failf(p verdict.Promise, format string, args ...any) {
+	h.findings.Fail(p, format, args...)
 }
 
 // decode parses the stored format, independently of package lease.
@@ -56,7 +54,7 @@ func (h *leaseHistory) decode(v sim.Version) leaseRecord {
 	switch fields, ok := bytes.CutPrefix(v.Value, []byte("lease\x01")); {
 	case v.Deleted:
 	case !ok || len(fields) < 16:
-		h.failf("the version at %d is no record: %q", v.CommitTS, v.Value)
+		h.failf(verdict.Documented, "the version at %d is no record: %q", v.CommitTS, v.Value)
 	default:
 		r.token = ports.Timestamp(binary.BigEndian.Uint64(fields))
 		r.expires = ports.Timestamp(binary.BigEndian.Uint64(fields[8:]))
@@ -81,7 +79,8 @@ func (h *leaseHistory) checkContexts(w *sim.World) {
 			continue
 		}
 		if newest.Time().Sub(h.pdTimeBefore(time.Now().Add(-h.ttl/3*2), l.Token()).Time()) < h.ttl {
-			h.failf("the context of token %d has not ended, although token %d has the lease", l.Token(), newest)
+			h.failf(verdict.HolderCancelled, "the context of token %d has not ended, although token %d has the lease",
+				l.Token(), newest)
 		}
 	}
 }
@@ -102,7 +101,7 @@ func (h *leaseHistory) checkRecords(versions []sim.Version, marks *Marks) {
 	held := map[ports.Timestamp]bool{}
 	for _, l := range h.tenures {
 		if held[l.Token()] {
-			h.failf("two leases have the token %d", l.Token())
+			h.failf(verdict.Tokens, "two leases have the token %d", l.Token())
 		}
 		held[l.Token()] = true
 	}
@@ -114,11 +113,12 @@ func (h *leaseHistory) checkRecords(versions []sim.Version, marks *Marks) {
 		switch {
 		case v.Deleted:
 		case r.token < highest:
-			h.failf("token %d follows token %d at %d", r.token, highest, r.commit)
+			h.failf(verdict.Tokens, "token %d follows token %d at %d", r.token, highest, r.commit)
 		case r.token == highest && expired:
-			h.failf("token %d is live again at %d, after it has expired or was deleted", r.token, r.commit)
+			h.failf(verdict.Tokens, "token %d is live again at %d, after it has expired or was deleted", r.token, r.commit)
 		case r.token > highest && held[previous.token] && !expired:
-			h.failf("token %d replaces token %d at %d, which is live until %d", r.token, highest, r.commit, previous.expires)
+			h.failf(verdict.Fencing, "token %d replaces token %d at %d, which is live until %d", r.token, highest, r.commit,
+				previous.expires)
 		case r.token > highest && held[previous.token]:
 			marks[MarkLeaseTakenOver]++
 		}
@@ -127,7 +127,7 @@ func (h *leaseHistory) checkRecords(versions []sim.Version, marks *Marks) {
 	}
 	for _, l := range h.tenures {
 		if !slices.ContainsFunc(h.records, func(r leaseRecord) bool { return r.token == l.Token() }) {
-			h.failf("token %d was acquired, but never stored", l.Token())
+			h.failf(verdict.TrueOutcomes, "token %d was acquired, but never stored", l.Token())
 		}
 	}
 }
@@ -149,25 +149,25 @@ func (h *leaseHistory) checkWrites(key string, versions []sim.Version, marks *Ma
 	for _, v := range versions {
 		i, err := strconv.Atoi(string(v.Value))
 		if err != nil || i < 0 || i >= len(h.writes) {
-			h.failf("%s has the value %q, which no holder has written", key, v.Value)
+			h.failf(verdict.TrueOutcomes, "%s has the value %q, which no holder has written", key, v.Value)
 			continue
 		}
 		stored[i]++
 		marks[MarkFenced]++
 		write := h.writes[i]
 		if r := h.recordAt(v.CommitTS); r.token != write.token || v.CommitTS > r.expires {
-			h.failf("stale write: token %d has written %s at %d, when the record had token %d until %d",
+			h.failf(verdict.Fencing, "stale write: token %d has written %s at %d, when the record had token %d until %d",
 				write.token, key, v.CommitTS, r.token, r.expires)
 		}
 		if write.bound != 0 && v.CommitTS > write.bound {
-			h.failf("write %d has committed %s at %d, beyond its own bound %d", i, key, v.CommitTS, write.bound)
+			h.failf(verdict.Fencing, "write %d has committed %s at %d, beyond its own bound %d", i, key, v.CommitTS, write.bound)
 		}
 	}
 	for i, write := range h.writes {
 		committed := write.err == nil && slices.Contains(write.keys, key)
 		possible := write.err == nil || app.OutcomeOf(write.err) == app.Unknown
 		if stored[i] > 1 || stored[i] == 0 && committed || stored[i] == 1 && !possible {
-			h.failf("write %d has %d versions of %s, and its error is: %v", i, stored[i], key, write.err)
+			h.failf(verdict.TrueOutcomes, "write %d has %d versions of %s, and its error is: %v", i, stored[i], key, write.err)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/app/lease"
+	"github.com/tikvx/tikvx/tests/simrun/verdict"
 )
 
 const (
@@ -89,9 +90,9 @@ func (p *leaseProgress) check() {
 			switch {
 			case !errors.Is(t.cause, lease.ErrLost):
 			case c.healthy:
-				p.history.failf("candidate %d is healthy, and has lost its lease: %v", i+1, t.cause)
+				p.history.failf(verdict.HealthyHolder, "candidate %d is healthy, and has lost its lease: %v", i+1, t.cause)
 			case !slices.ContainsFunc(warnings, t.ended.Equal):
-				p.history.failf("candidate %d has lost its lease without a warning: %v", i+1, t.cause)
+				p.history.failf(verdict.LeaseWarnings, "candidate %d has lost its lease without a warning: %v", i+1, t.cause)
 			}
 		}
 		for _, at := range warnings {
@@ -102,10 +103,10 @@ func (p *leaseProgress) check() {
 		}
 	}
 	if gap := p.longestGap(led, healthySince); gap > electionTTLs*p.history.ttl {
-		p.history.failf("no leader for %v, although a candidate is healthy", gap)
+		p.history.failf(verdict.ElectionsEnd, "no leader for %v, although a candidate is healthy", gap)
 	}
 	if gap := p.longestGap(append(ledOrWarned, led...), p.campaigns[0].began); gap > warningInterval {
-		p.history.failf("no leader and no warning for %v", gap)
+		p.history.failf(verdict.LeaseWarnings, "no leader and no warning for %v", gap)
 	}
 }
 

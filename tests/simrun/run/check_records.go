@@ -6,10 +6,11 @@ import (
 
 	records "github.com/tikvx/tikvx/app/audit"
 	"github.com/tikvx/tikvx/app/record"
+	"github.com/tikvx/tikvx/tests/simrun/verdict"
 )
 
 // checkRecords audits the records of all clients, as an operator would. The records must explain every read.
-func (r *simulation) checkRecords() {
+func (r *workloadScenario) checkRecords() {
 	var sources []records.Source
 	for _, o := range r.opened {
 		if o.process.Crashed() && o.record.Len() > 0 {
@@ -22,13 +23,14 @@ func (r *simulation) checkRecords() {
 	}
 	report, err := records.Check(sources, record.All)
 	if err != nil || report.Calls == 0 && !r.workload.RawKeys() {
-		r.failf("the records have %d calls, and the error %v", report.Calls, err)
+		r.failf(verdict.SnapshotIsolation, "the records have %d calls, and the error %v", report.Calls, err)
 	}
 	for _, a := range report.Found {
-		r.failf("audit: %s: %s", a.Kind, a.Text)
+		r.failf(verdict.SnapshotIsolation, "audit: %s: %s", a.Kind, a.Text)
 	}
 	if report.Foreign+report.Undecided+len(report.Open)+report.Unreadable > 0 {
-		r.failf("audit: %d keys have values that no record explains, %d reads are undecided, %d records are incomplete, "+
-			"%d lines are unreadable", report.Foreign, report.Undecided, len(report.Open), report.Unreadable)
+		r.failf(verdict.SnapshotIsolation,
+			"audit: %d keys have values that no record explains, %d reads are undecided, %d records are incomplete, "+
+				"%d lines are unreadable", report.Foreign, report.Undecided, len(report.Open), report.Unreadable)
 	}
 }

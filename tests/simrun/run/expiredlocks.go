@@ -13,16 +13,16 @@ import (
 // the client that crashes during the workload expire too late for that, so some runs begin with expired locks.
 
 // leaveExpiredLocks lets a client crash with one lock for each client of the workload, and waits for their TTL. It
-// returns the keys, or nil if the seed has no such locks or faults have prevented them.
-func (r *simulation) leaveExpiredLocks() (keys [][]byte) {
-	if !usesLocks(r.workload) || r.overloaded() || r.report.Seed/3%2 == 1 {
+// returns the keys, or nil if the run has no such locks or faults have prevented them.
+func (r *workloadScenario) leaveExpiredLocks() (keys [][]byte) {
+	if !r.locks || r.overloaded || !r.has("expired locks", 2) {
 		return nil
 	}
 	for c := range clients {
 		keys = append(keys, fmt.Append(nil, "expired/", c))
 	}
 	w := r.world
-	db, process := r.open("holder", r.report.Seed)
+	db, process := r.openRecorded("holder")
 	locked := false
 	task := w.Go("holder", func(task *sim.Task) {
 		ctx, cancel := embed.Context(w, faultPeriod)
@@ -35,14 +35,14 @@ func (r *simulation) leaveExpiredLocks() (keys [][]byte) {
 		process.Crash()
 		task.Sleep(r.knobs.LockTTL + time.Second)
 	})
-	if !r.runUntil(w.Now().Add(drainTime), task.Done) || !locked {
+	if !r.runUntil(w.Now().Add(usualTime), task.Done) || !locked {
 		return nil
 	}
 	return keys
 }
 
 // removeExpiredLock locks a key of leaveExpiredLocks, unless faults prevent that, and releases it.
-func (r *simulation) removeExpiredLock(db *app.Client, key []byte) {
+func (r *workloadScenario) removeExpiredLock(db *app.Client, key []byte) {
 	ctx, cancel := embed.Context(r.world, faultPeriod)
 	defer cancel()
 	tx, err := db.Begin(ctx, app.Pessimistic())

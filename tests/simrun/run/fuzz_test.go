@@ -15,8 +15,9 @@ func FuzzRun(f *testing.F) {
 		f.Add(seed, []byte("\xff\x01\x00\xf0\x02\x7f\xff\x03\xff\x01\x05\x40\xff\x02"))
 	}
 	f.Fuzz(func(t *testing.T, seed uint64, bytes []byte) {
-		report := runSeed(seed, nil, func(c sim.Chooser) sim.Chooser { return fuzzChooser{c, sim.NewBytes(bytes)} })
-		require.Empty(t, report.Wrong)
+		trial := newTrial("workload", seed)
+		trial.wrap = func(c sim.Chooser) sim.Chooser { return fuzzChooser{c, sim.NewBytes(bytes)} }
+		require.Empty(t, trial.run().Wrong)
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"github.com/tikvx/tikvx/core/limit"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/simrun/verdict"
 )
 
 // slotWait is a claim for a slot.
@@ -65,7 +66,7 @@ func (w *slotWait) precedes(newer *slotWait) bool {
 
 // onGranted checks the step in which claim i is granted.
 func (c *slotChecker) onGranted(i int, out *sm.Effects) {
-	granted, now := &c.waits[i], c.observer.world.Now()
+	granted, now := &c.waits[i], c.trial.world.Now()
 	for j := range c.waits[:i] {
 		// A claim made at this instant does not count as overtaken: the slot may have been granted between the claim's expiry
 		// and its renewal.
@@ -75,8 +76,8 @@ func (c *slotChecker) onGranted(i int, out *sm.Effects) {
 	}
 	for j := range out.List {
 		e := &out.List[j]
-		if e.Kind == sm.EffectSend && e.Tok.Addr == granted.tok.Addr && exempt(e.Header, e.Request) {
-			c.report("%s has waited at the store limit", e.Request.Verb().Command().Name)
+		if e.Kind == sm.EffectSend && e.Tok.Addr == granted.tok.Addr && c.exempt(e.Header, e.Request) {
+			c.trial.failf(verdict.Exempt, "%s has waited at the store limit", e.Request.Verb().Command().Name)
 		}
 	}
 }
@@ -111,7 +112,7 @@ func (c *slotChecker) noteOverload(env *sm.Env, now ports.Instant) {
 // checkOverdue reports the claims that were due at an earlier instant. Within one instant, operations are stepped in
 // any order.
 func (c *slotChecker) checkOverdue(env *sm.Env) {
-	now := c.observer.world.Now()
+	now := c.trial.world.Now()
 	c.noteOverload(env, now)
 	for i := range c.waits {
 		w := &c.waits[i]
@@ -122,7 +123,7 @@ func (c *slotChecker) checkOverdue(env *sm.Env) {
 		case w.why == "" && c.hasRoomFor(w, now):
 			w.dueAt, w.why = now, hasRoom
 		case w.why != "" && now.Sub(w.dueAt) > time.Millisecond:
-			c.report("a request still waits for store %d, although %s", w.store, w.why)
+			c.trial.lapsef(verdict.SlotOrder, "a request still waits for store %d, although %s", w.store, w.why)
 			w.dueAt = now
 		}
 	}

@@ -1,162 +1,130 @@
-package run_test
+package run
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"os"
 	"strings"
-	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tikvx/tikvx/tests/simrun/run"
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/simrun/verdict"
 )
 
 const hashes = "testdata/hashes.txt"
 
-// fewer returns all seeds, or the first n of them with the flag -short.
-func fewer(n int, seeds ...uint64) []uint64 {
-	if testing.Short() {
-		return seeds[:n]
-	}
-	return seeds
-}
-
-// firstRuns returns the reports of the seeds 1 to 20, or 1 to 7 with the flag -short. Several tests share them.
-var firstRuns = sync.OnceValue(func() (reports []run.Report) {
-	for _, seed := range fewer(7, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20) {
-		reports = append(reports, run.Seed(seed, nil))
-	}
-	return reports
-})
-
-// TestHashes compares the first seeds' runs with their recorded hashes, and so detects any change in the behaviour of
-// the client or the simulator. After an intended change, regenerate the file with UPDATE_HASHES=1 and give the reason
-// in the commit.
+// TestHashes compares a run of each scenario and workload with its recorded hash, and so detects any change in the
+// behaviour of the client or the simulator. After an intended change, regenerate the file with UPDATE_HASHES=1 and give
+// the reason in the commit.
 func TestHashes(t *testing.T) {
-	var lines []string
-	for _, r := range firstRuns() {
-		require.Empty(t, r.Wrong, "seed %d", r.Seed)
-		lines = append(lines, fmt.Sprintf("%d %s %d %016x", r.Seed, r.Workload, r.Events, r.Hash))
+	var got strings.Builder
+	for _, name := range Names() {
+		r := Run(name, 1, nil)
+		require.Empty(t, r.Wrong, name)
+		fmt.Fprintf(&got, "%s %d %016x\n", name, r.Events, r.Hash)
 	}
-	got := strings.Join(lines, "\n") + "\n"
 	if os.Getenv("UPDATE_HASHES") == "1" {
-		require.False(t, testing.Short(), "a short run has only some of the hashes")
-		require.NoError(t, os.WriteFile(hashes, []byte(got), 0o644))
+		require.NoError(t, os.WriteFile(hashes, []byte(got.String()), 0o644))
 	}
 	want, err := os.ReadFile(hashes)
 	require.NoError(t, err)
-	if testing.Short() {
-		want = want[:min(len(got), len(want))]
-	}
-	require.Equal(t, string(want), got)
+	require.Equal(t, string(want), got.String())
 }
 
-// TestRunsAreDeterministic runs seeds of different workloads twice.
 func TestRunsAreDeterministic(t *testing.T) {
-	for _, seed := range fewer(2, 103, 104, 101, 102, 105, 106, 107) {
-		require.Empty(t, run.Twice(seed), "seed %d", seed)
+	for _, name := range Selected(2, "") {
+		require.Empty(t, Twice(name, 2), name)
 	}
 }
 
-// TestRunsReportCoverage checks that runs count triples and marks, and list the triples that only longer runs reach.
-func TestRunsReportCoverage(t *testing.T) {
-	var sum run.Report
-	for _, r := range firstRuns()[:7] {
-		sum.Add(r)
-	}
-	require.NotEmpty(t, sum.Triples.Unreached())
-	require.Contains(t, sum.Triples.String(), "txn.Commit/deciding Reply\n")
-	require.Less(t, len(sum.Marks.Missing()), run.NumMarks/2)
-	var none run.Marks
-	require.Len(t, none.Missing(), run.NumMarks)
-	require.Greater(t, sum.Needed.Requests, 2*sum.Needed.Txns)
-}
-
-// TestTraceChangesNothing shows that a run is the same with and without its trace,
-// and that the trace is the same every time.
+// A run is the same with and without its trace, and the trace is the same every time.
 func TestTraceChangesNothing(t *testing.T) {
 	var first, second bytes.Buffer
-	seed := uint64(3)
-	if testing.Short() {
-		seed = 1 // its run has a quarter of the events
-	}
-	a, b := run.Seed(seed, &first), run.Seed(seed, &second)
-	require.Equal(t, firstRuns()[seed-1].Hash, a.Hash)
+	a, b := Run("bank", 1, &first), Run("bank", 1, &second)
+	require.Equal(t, Run("bank", 1, nil).Hash, a.Hash)
 	require.Equal(t, a.Hash, b.Hash)
 	require.NotZero(t, first.Len())
 	require.Equal(t, first.String(), second.String())
 }
 
-// In the first seed, a stuck store drops four attempts of a rollback before Close. In the second, a region's peers
-// change while a call backs off from its busy leader. In the third, a final step dials a moved store's old address for
-// longer than its client's MaxCommitAge. In the fourth, an outage stalls the commit of a primary until it gives up.
-func TestSeedsOfLongRetries(t *testing.T) {
-	for _, seed := range fewer(1, 20270102072, 20270102242, 31500126, 51370284) {
-		require.Empty(t, run.Seed(seed, nil).Wrong, "seed %d", seed)
+func TestSweepsReportCoverage(t *testing.T) {
+	sum := NewSweep()
+	require.Len(t, sum.Marks.Missing(), NumMarks)
+	for seed := range uint64(3) {
+		sum.Add(new(Run("bank", seed, nil)))
+	}
+	require.NotEmpty(t, sum.Triples.Unreached())
+	require.Contains(t, sum.Triples.String(), "txn.Commit/deciding Reply\n")
+	require.Less(t, len(sum.Marks.Missing()), NumMarks)
+	require.GreaterOrEqual(t, sum.Needed.Requests, sum.Needed.Txns)
+	require.Contains(t, sum.Table(), "bank 3 runs: ")
+}
+
+// A scenario without a baseline would pass with any rate.
+func TestEachScenarioHasABaseline(t *testing.T) {
+	for _, s := range scenarios {
+		sum := NewSweep()
+		for range 20 {
+			sum.Add(&Report{Scenario: s.name, Lapses: []verdict.Lapse{{Cost: "new"}}})
+		}
+		require.Len(t, sum.Excess(), 1, s.name)
 	}
 }
 
-// PD's clock jumps at a transaction's start, and no client queries PD until after the transaction's prewrite. Its
-// heartbeats must be checked against its true age.
-func TestSeedOfClockJumpBeforeIdlePD(t *testing.T) {
-	require.Empty(t, run.Seed(20270105350, nil).Wrong)
-}
-
-// In this seed a transaction's first heartbeat is early, so twice its TTL would exceed three times its age.
-func TestSeedOfEarlyHeartbeat(t *testing.T) {
-	require.Empty(t, run.Seed(20270108900450, nil).Wrong)
-}
-
-// In this seed PD's first responses are slow, so its timestamps alone would understate a transaction's age by a third.
-func TestSeedOfSlowFirstTimestamps(t *testing.T) {
-	require.Empty(t, run.Seed(20270108950070, nil).Wrong)
-}
-
-// In this seed a slow response of PD makes a transaction's first lock shorter than the TTL that its heartbeat asks for.
-func TestSeedOfSlowStartTimestamp(t *testing.T) {
-	require.Empty(t, run.Seed(20270108176313, nil).Wrong)
-}
-
-// In this seed seven batches of one commit wait for locks at the same time.
-func TestSeedOfCommitBehindManyLocks(t *testing.T) {
-	require.Empty(t, run.Seed(20270108170116, nil).Wrong)
-}
-
-// In this seed PD reports an older version of a region while prewrites are retried. They must not wait for a newer one.
-func TestSeedOfOlderRegionFromPD(t *testing.T) {
-	require.Empty(t, run.Seed(20270108176248, nil).Wrong)
-}
-
-// In this seed a region is merged away while PD reports an older version. Its calls must not keep it.
-func TestSeedOfMergedRegionAndOlderPD(t *testing.T) {
-	require.Empty(t, run.Seed(20270109300683, nil).Wrong)
-}
-
-// TestSeedsOfBulk runs large transactions, which few of the first seeds have. Its seeds cover region changes, all
-// faults, and runs in which no step may fail.
-func TestSeedsOfBulk(t *testing.T) {
-	flushed := uint64(0)
-	for _, seed := range fewer(3, 23, 115, 184, 46, 207) {
-		r := run.Seed(seed, nil)
-		require.Equal(t, "bulk", r.Workload)
-		require.Empty(t, r.Wrong, "seed %d", seed)
-		flushed += r.Marks[run.MarkLoadCommitted]
+// The settings are independent, except that GC needs transactions.
+func TestEachWorkloadMeetsEachSetting(t *testing.T) {
+	sum, all := NewSweep(), map[string]bool{}
+	for seed := range uint64(5000) {
+		trial := newTrial("workload", seed)
+		startWorkload(trial, trial.pick(workloads...))
+		sum.Add(new(trial.finish()))
+		for _, setting := range trial.Settings {
+			all[setting] = true
+		}
 	}
-	require.Greater(t, flushed, uint64(100))
+	for _, kind := range workloads {
+		w := kind.create()
+		for setting := range all {
+			require.Equal(t, setting != "GC" || !w.RawKeys(), sum.met[w.Name()][setting] > 0, "%s: %s", w.Name(), setting)
+		}
+	}
 }
 
-// TestSeedsOfReplicas runs replica reads and stale reads, which few of the first seeds have. Its seeds cover region
-// changes, all faults, and runs in which no step may fail.
-func TestSeedsOfReplicas(t *testing.T) {
-	var marks run.Marks
-	for _, seed := range fewer(2, 40, 122, 163, 204, 245) {
-		r := run.Seed(seed, nil)
-		require.Equal(t, "replicas", r.Workload)
-		require.Empty(t, r.Wrong, "seed %d", seed)
-		marks.Add(&r.Marks)
+// The bound counts from the timeout of the last request that a fault may have dropped. Taking longer than usual is only
+// a lapse.
+func TestOnlyTheGenerousBoundFailsARun(t *testing.T) {
+	for _, c := range []struct {
+		takes, dropped time.Duration
+		lapses, wrong  int
+	}{
+		{time.Second, 0, 0, 0}, {9 * time.Second, 0, 1, 0}, {11 * time.Second, 0, 0, 1},
+		{39 * time.Second, 30 * time.Second, 1, 0},
+	} {
+		trial := newTrial("bound", 1)
+		w := trial.start(setup{})
+		trial.observer.Submitted(&sim.Attempt{
+			Client: w.Client("c"), Header: &ports.Header{}, Request: &ports.GetRequest{}, Deadline: w.Now().Add(c.dropped),
+		})
+		trial.endFaults()
+		trial.do("the task", time.Second, func(task *sim.Task) { task.Sleep(c.takes) })
+		r := trial.finish()
+		require.Len(t, r.Lapses, c.lapses, "%+v", c)
+		require.Len(t, r.Wrong, c.wrong, "%+v", c)
 	}
-	require.Greater(t, marks[run.MarkReplicaRead], uint64(100))
-	require.Greater(t, marks[run.MarkStaleRead], uint64(100))
+}
+
+// Faults explain timeouts, but not a workload's complaint about what it has read.
+func TestFaultsExplainOnlySomeErrors(t *testing.T) {
+	trial := newTrial("errors", 1)
+	trial.start(setup{})
+	require.True(t, trial.explains(fmt.Errorf("account 1: %w", app.ErrUnavailable)))
+	require.False(t, trial.explains(fmt.Errorf("account 1: %w", app.ErrNotFound)))
+	require.False(t, trial.explains(errors.New("a torn read")))
+	require.Len(t, trial.finish().Wrong, 2)
 }

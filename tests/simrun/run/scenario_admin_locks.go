@@ -4,15 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"slices"
 	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim"
-	"github.com/tikvx/tikvx/adapters/sim/embed"
 	"github.com/tikvx/tikvx/adapters/sim/mvcc"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/simrun/verdict"
 )
 
 // lockScenario runs administrative jobs on ranges that hold every kind of lock, of running transactions and of crashed
@@ -20,17 +18,14 @@ import (
 // faults, so every job must succeed, no store may crash, and the safe timestamp must not stay behind a removed lock.
 // No job may change a key outside its range; see [outsideWrite].
 type lockScenario struct {
-	world      *sim.World
-	seed       uint64
-	opts       []app.ClientOption
-	violations []string
-	task       *sim.Task
-	db         *app.Client
+	*trial
+	task *sim.Task
+	db   *app.Client
 
-	// prefix is the common prefix of the current job's keys. running holds the job's open transactions, and sharing is set
+	// prefix is the common prefix of the current job's keys. holding has the job's open transactions, and sharing is set
 	// if one of them has a shared lock.
 	prefix  string
-	running []*app.Txn
+	holding []*app.Txn
 	sharing bool
 	clients int
 	outside []*outsideWrite
@@ -38,8 +33,8 @@ type lockScenario struct {
 
 const (
 	lockJobs = 4
-	// lockJobTime limits a job. Some wait for GC.
-	lockJobTime = time.Hour
+	// lockJobTime is the usual time of a job. Some wait for GC.
+	lockJobTime = 20 * time.Minute
 	// lockExpiry exceeds the TTL of a crashed client's locks.
 	lockExpiry = 30 * time.Second
 )
@@ -56,45 +51,22 @@ const (
 	holderKinds
 )
 
-func (r *lockScenario) report(format string, args ...any) {
-	r.violations = append(r.violations, "administration beside locks: "+r.prefix+": "+fmt.Sprintf(format, args...))
-}
-
-func (r *lockScenario) choose(n int) int { return r.world.Choose(sim.SiteWorkload, n) }
-
-// runLockScenario runs the scenario, and returns its violations.
-func runLockScenario(seed uint64, trace io.Writer, opts ...app.ClientOption) []string {
-	w, err := sim.New(sim.Config{Chooser: sim.NewSwarm(seed, 0), Trace: trace, TiKV85: onTiKV85(seed)})
-	if err != nil {
-		return []string{err.Error()}
-	}
-	defer w.Close()
-	r, done := &lockScenario{world: w, seed: seed, opts: opts}, false
-	w.OnViolation(func(v sim.Violation) { r.report("%v", v) })
-	r.db, _ = r.open()
-	w.Go("admin", func(t *sim.Task) {
-		r.task = t
+func runAdminLocks(t *trial) {
+	t.start(setup{Chooser: sim.NewSwarm(t.random.Uint64(), 0), twoPhase: true}) // each client draws its commit modes
+	r := &lockScenario{trial: t}
+	r.db, _ = r.openNext()
+	t.do("admin", lockJobs*lockJobTime, func(task *sim.Task) {
+		r.task = task
 		for i := range lockJobs {
 			r.prefix = fmt.Sprintf("job%d/", i)
-			if err := r.runJob(); err != nil {
-				r.report("%v", err)
-			}
+			t.must("the job on "+r.prefix, lockJobTime, r.runJob)
 		}
-		done = true
 	})
-	if !w.Run(w.Now().Add(lockJobs*lockJobTime), func() bool { return done }) {
-		r.report("the job has not returned")
-	}
-	return r.violations
 }
 
-func (r *lockScenario) open(opts ...app.ClientOption) (*app.Client, *sim.Client) {
+func (r *lockScenario) openNext(opts ...app.ClientOption) (*app.Client, *sim.Client) {
 	r.clients++
-	db, process, err := embed.Tasks(r.world, fmt.Sprint("client", r.clients), r.seed, slices.Concat(r.opts, opts)...)
-	if err != nil {
-		panic(err)
-	}
-	return db, process
+	return r.open(fmt.Sprint("client", r.clients), opts...)
 }
 
 func (r *lockScenario) key(name string) []byte { return []byte(r.prefix + name) }
@@ -102,9 +74,7 @@ func (r *lockScenario) key(name string) []byte { return []byte(r.prefix + name) 
 func (r *lockScenario) keys() app.KeyRange { return app.PrefixRange([]byte(r.prefix)) }
 
 // runJob fills a new range of two regions, lets transactions lock it, and runs a job on it.
-func (r *lockScenario) runJob() error {
-	ctx, cancel := embed.Context(r.world, lockJobTime)
-	defer cancel()
+func (r *lockScenario) runJob(ctx context.Context) error {
 	admin := r.db.Admin()
 	before, err := r.db.Timestamp(ctx)
 	if err != nil {
@@ -140,7 +110,7 @@ func errorOf[T any](_ T, err error) error { return err }
 func (r *lockScenario) lockRange(ctx context.Context, limit holderKind) {
 	for range r.choose(5) {
 		if err := r.hold(ctx, holderKind(r.choose(int(limit)))); err != nil {
-			r.report("a transaction could not take its locks: %v", err)
+			r.failf(verdict.Liveness, "a transaction could not take its locks: %v", err)
 		}
 	}
 	r.task.Sleep(draw(r.world, time.Second, time.Second, lockExpiry))
@@ -148,7 +118,7 @@ func (r *lockScenario) lockRange(ctx context.Context, limit holderKind) {
 
 // hold lets a new client lock keys of the range. The primary key lies in the range or outside it.
 func (r *lockScenario) hold(ctx context.Context, kind holderKind) error {
-	db, process := r.open([]app.ClientOption{app.FastCommits()}[:r.choose(2)]...)
+	db, process := r.openNext([]app.ClientOption{app.FastCommits()}[:r.choose(2)]...)
 	primary := fmt.Append([]byte(draw(r.world, r.prefix+"b", "child")), r.clients)
 	own := fmt.Append(r.key("n"), r.clients)
 	var opts []app.TxnOption
@@ -181,17 +151,17 @@ func (r *lockScenario) hold(ctx context.Context, kind holderKind) error {
 	case r.choose(2) == 0:
 		process.Crash()
 	default:
-		r.running, r.sharing = append(r.running, tx), r.sharing || shares
+		r.holding, r.sharing = append(r.holding, tx), r.sharing || shares
 	}
 	return err
 }
 
 // release rolls back the running transactions. The job may have done so already, or may have closed their regions.
 func (r *lockScenario) release(ctx context.Context) {
-	for _, tx := range r.running {
+	for _, tx := range r.holding {
 		_ = tx.Rollback(ctx)
 	}
-	r.running, r.sharing = nil, false
+	r.holding, r.sharing = nil, false
 	r.task.Sleep(lockExpiry)
 }
 
@@ -243,11 +213,11 @@ func (r *lockScenario) flashback(ctx context.Context, to ports.Timestamp) error 
 func (r *lockScenario) checkSafeTS(ctx context.Context) {
 	keys := r.keys()
 	if _, err := r.db.Admin().ResolveLocks(ctx, keys, ports.MaxTimestamp); err != nil {
-		r.report("%v", err)
+		r.failf(verdict.Liveness, "%v", err)
 	}
 	extent := mvcc.Extent{Start: mvcc.AppendEncoded(nil, keys.Start), End: mvcc.AppendEncoded(nil, keys.End)}
 	running := func(start ports.Timestamp) (ports.Timestamp, bool) { return start + 1, true }
 	if oldest := r.world.Engine().Oldest(extent, running); oldest != ports.MaxTimestamp {
-		r.report("the safe timestamp stays behind a lock of %d that no call can resolve", oldest)
+		r.failf(verdict.DeleteRange, "the safe timestamp stays behind a lock of %d that no call can resolve", oldest)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/simrun/verdict"
 )
 
 // outsideWrite is a transaction of the [lockScenario] that writes keys outside the job's range. Whatever the job does
@@ -32,7 +33,7 @@ func (r *lockScenario) writeOutside(ctx context.Context) error {
 			return err
 		}
 	}
-	db, _ := r.open()
+	db, _ := r.openNext()
 	keys := [][]byte{r.outsideKey("child"), r.outsideKey("user")}
 	tx, err := r.beginWrites(ctx, db, keys)
 	r.outside = append(r.outside, &outsideWrite{keys: keys, open: tx})
@@ -65,7 +66,7 @@ func (r *lockScenario) beginWrites(ctx context.Context, db *app.Client, keys [][
 
 // straddle lets a new client commit keys inside and outside the range. Some requests are lost, and the client crashes.
 func (r *lockScenario) straddle(ctx context.Context) error {
-	db, process := r.open([]app.ClientOption{app.FastCommits()}[:r.choose(2)]...)
+	db, process := r.openNext([]app.ClientOption{app.FastCommits()}[:r.choose(2)]...)
 	keys := [][]byte{
 		r.outsideKey("child"), fmt.Append(r.key("c"), r.clients), r.outsideKey("user"), r.outsideKey("zone"),
 	}[r.choose(2):]
@@ -104,7 +105,7 @@ func (r *lockScenario) checkOutside(ctx context.Context) {
 		if write.open != nil {
 			_, err := write.open.Commit(ctx)
 			if err != nil {
-				r.report("a transaction without a key in the range could not commit: %v", err)
+				r.failf(verdict.OutsideRange, "a transaction without a key in the range could not commit: %v", err)
 			}
 			write.acknowledged = err == nil
 		}
@@ -113,11 +114,12 @@ func (r *lockScenario) checkOutside(ctx context.Context) {
 			if _, err := r.db.Get(ctx, k); err == nil {
 				found++
 			} else if !errors.Is(err, app.ErrNotFound) {
-				r.report("%v", err)
+				r.failf(verdict.Liveness, "%v", err)
 			}
 		}
 		if found < len(write.keys) && (write.acknowledged || found > 0) {
-			r.report("a committed transaction has kept %d of its writes %q outside the range", found, write.keys)
+			r.failf(verdict.OutsideRange, "a committed transaction has kept %d of its writes %q outside the range", found,
+				write.keys)
 		}
 	}
 	r.outside = nil

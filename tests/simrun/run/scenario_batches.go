@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 	"github.com/tikvx/tikvx/internal/check"
 	"github.com/tikvx/tikvx/ports"
 	"github.com/tikvx/tikvx/tests/simrun/load"
+	"github.com/tikvx/tikvx/tests/simrun/verdict"
 )
 
 // Parameters of the batch scenario, in which the tasks of two clients call Batch at the same moments, to read lists and
@@ -29,7 +29,7 @@ var errRefused = errors.New("the function refuses")
 
 // batchScenario is one run of the scenario.
 type batchScenario struct {
-	hotScenario
+	*trial
 	clients [3]*app.Client
 	txns    []check.AppendTxn
 	// unknown lists the calls with an unknown outcome.
@@ -44,30 +44,21 @@ type unknownCall struct {
 	id    app.TxnID
 }
 
-func runBatchScenario(seed uint64, trace io.Writer) Report {
-	s := &batchScenario{name: "batches"}
-	config := sim.Config{Seed: seed, TiKV85: onTiKV85(seed), Trace: trace}
-	if seed/hotSeeds%3 != 0 { // the other runs have only the scenario's own faults, and so larger batches
-		config.Faults = sim.AllFaults
+func runBatches(t *trial) {
+	s, faults := &batchScenario{trial: t}, sim.AllFaults
+	if t.has("no faults", 3) { // the scenario's own delays remain, and the batches are larger
+		faults = 0
 	}
-	w, err := sim.New(config)
-	if err != nil {
-		s.failf("%v", err)
-		return s.report
+	w := t.start(setup{Config: t.steadily(faults)})
+	if t.has("serializable", 3) {
+		t.options = append(t.options, app.WithTxnDefaults(app.Serializable()))
 	}
-	defer w.Close()
-	s.world = w
-	mode, isolation := draw(w, nil, app.FastCommits()), draw(w, nil, nil, app.WithTxnDefaults(app.Serializable()))
 	for i := range s.clients {
-		if s.clients[i], _, err = embed.Tasks(w, fmt.Sprint("c", i), seed+uint64(i), mode, isolation); err != nil {
-			s.failf("%v", err)
-			return s.report
-		}
+		s.clients[i], _ = t.open(fmt.Sprint("c", i))
 	}
 	w.Intercept(ports.VerbPrewrite, s.delay)
 	w.Intercept(ports.VerbCommit, s.delay)
-	s.run(s.setUp, s.audit)
-	return s.report
+	t.runPhases(s.setUp, s.audit)
 }
 
 // delay holds some requests for longer than their calls wait.
@@ -83,7 +74,7 @@ func (s *batchScenario) setUp(*sim.Task) {
 		w.Split(hotKey(batchLists / 2))
 	}
 	for i := range batchCallers + 1 {
-		s.start(fmt.Sprint("caller", i), func(task *sim.Task) {
+		s.spawn(fmt.Sprint("caller", i), func(task *sim.Task) {
 			for wave := range time.Duration(batchWaves) {
 				task.Sleep(max(began.Add(wave*faultPeriod/batchWaves).Sub(w.Now()), 0))
 				if i < batchCallers {
@@ -130,6 +121,7 @@ func (s *batchScenario) call(task *sim.Task, db *app.Client) {
 	case isUnknown:
 		s.unknown = append(s.unknown, unknownCall{len(s.txns), id})
 	case err != nil:
+		s.explains(err)
 		t.Ops, t.Outcome = appends, check.Aborted
 	}
 	s.txns = append(s.txns, t)
@@ -199,18 +191,18 @@ func (s *batchScenario) readAll() map[string][]int64 {
 
 // resolveOutcomes replaces each unknown outcome by the one that its ID leads to.
 func (s *batchScenario) resolveOutcomes() {
-	ctx, cancel := embed.Context(s.world, auditTime/2)
+	ctx, cancel := embed.Context(s.world, s.bound(usualTime).Sub(s.world.Now()))
 	defer cancel()
 	seen := map[ports.Timestamp]bool{}
 	for _, u := range s.unknown {
 		if seen[u.id.StartTS] {
-			s.report.Marks[MarkSharedUnknown]++
+			s.Marks[MarkSharedUnknown]++
 		}
 		seen[u.id.StartTS] = true
 		_, err := s.clients[2].ResolveOutcome(ctx, u.id)
 		t := &s.txns[u.index]
 		if t.Ended = s.world.Now(); app.OutcomeOf(err) == app.Unknown {
-			s.failf("the outcome of %s stays unknown: %v", t.Name, err)
+			s.failf(verdict.ResolveOutcome, "the outcome of %s stays unknown: %v", t.Name, err)
 		} else if err != nil {
 			t.Ops = slices.DeleteFunc(t.Ops, func(op check.AppendOp) bool { return op.Element == 0 })
 			t.Outcome = check.Aborted
@@ -226,16 +218,14 @@ func (s *batchScenario) audit(*sim.Task) {
 		lists = s.readAll()
 	}
 	for key, list := range lists {
-		s.report.Marks[MarkSharedCommit] += uint64(max(len(list)-len(s.world.Versions([]byte(key))), 0))
+		s.Marks[MarkSharedCommit] += uint64(max(len(list)-len(s.world.Versions([]byte(key))), 0))
 	}
 	for _, t := range s.txns {
 		for _, op := range t.Ops {
 			if op.Element != 0 && t.Outcome == check.Committed && !slices.Contains(lists[op.Key], op.Element) {
-				s.failf("%s has committed, but %s lacks its element", t.Name, op.Key)
+				s.failf(verdict.TrueOutcomes, "%s has committed, but %s lacks its element", t.Name, op.Key)
 			}
 		}
 	}
-	for _, line := range check.ListAppend(s.txns) {
-		s.failf("%s", line)
-	}
+	s.FailAll(verdict.Batches, check.ListAppend(s.txns))
 }

@@ -4,28 +4,24 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"slices"
 	"strconv"
 	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim"
-	"github.com/tikvx/tikvx/adapters/sim/embed"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/ports"
 )
 
 // Parameters of the contender scenario, in which unequal transactions on a healthy cluster compete for the same keys.
-// They are slow or quick, near or far, and of any kind. Each call that follows the manual must finish within a bound.
+// They are slow or quick, near or far, and of any kind. Each call that follows the manual must finish.
 const (
-	// One seed in contenderSeeds also runs this scenario.
-	contenderSeeds = 5
 	// farTrip is the round trip of the far client. slowWork is how long a slow transaction works between its reads and
 	// its writes.
 	farTrip, slowWork = 20 * time.Millisecond, 150 * time.Millisecond
-	// roundTime is the time in which one transaction of a crowd must commit, on average.
+	// roundTime is the time in which one transaction of a crowd usually commits, on average.
 	roundTime = 30 * farTrip
-	// turnTime is the time in which a transaction that locks its keys must commit, however long others keep writing them.
+	// turnTime is the time in which a transaction that locks its keys usually commits, however long others keep writing
+	// them.
 	turnTime = 5 * time.Second
 	// counters is the number of keys that the continuous writers increment.
 	counters = 3
@@ -33,44 +29,25 @@ const (
 
 // contenderScenario is one run of the scenario.
 type contenderScenario struct {
-	world *sim.World
+	*trial
 	// near has no delay, and far has farTrip.
-	near, far  *app.Client
-	violations []string
-	// running is the number of contenders that have not returned. runs counts the runs of all transactions.
-	running, runs int
+	near, far *app.Client
 }
 
-// contender is one call of Update, which must commit within its bound.
+// contender is one call of Update, which must commit.
 type contender struct {
 	name    string
 	db      *app.Client
 	options []app.TxnOption
-	bound   time.Duration
+	usual   time.Duration
 	body    func(context.Context, *sim.Task, *app.Txn) error
 }
 
-func runContenderScenario(seed uint64, trace io.Writer, opts ...app.ClientOption) *contenderScenario {
-	r := &contenderScenario{}
-	w, err := sim.New(sim.Config{
-		Seed: seed, Splits: byteKeys("counter/1", "seat/", "t"), TiKV85: onTiKV85(seed), Trace: trace,
-	})
-	if err != nil {
-		r.report("%v", err)
-		return r
-	}
-	defer w.Close()
-	r.world = w
-	if draw(w, false, true) {
-		opts = append(slices.Clip(opts), app.FastCommits())
-	}
-	var nearErr, farErr error
-	r.near, _, nearErr = embed.Tasks(w, "near", seed, opts...)
-	r.far, _, farErr = embed.Tasks(w, "far", seed+1, opts...)
-	if err := errors.Join(nearErr, farErr); err != nil {
-		r.report("%v", err)
-		return r
-	}
+func runContenders(t *trial) {
+	w := t.start(setup{Splits: byteKeys("counter/1", "seat/", "t"), clients: defaultLimits})
+	r := &contenderScenario{trial: t}
+	r.near, _ = t.open("near")
+	r.far, _ = t.open("far")
 	w.Intercept(ports.VerbNone, func(x *sim.Exchange) {
 		if x.Client == "far" {
 			half := farTrip/4 + farTrip/2*time.Duration(w.Choose(sim.SiteWorkload, 16))/16
@@ -78,15 +55,12 @@ func runContenderScenario(seed uint64, trace io.Writer, opts ...app.ClientOption
 			x.OnReply(func(ports.Reply) { x.Delay(half) })
 		}
 	})
-	if seed/contenderSeeds%2 == 0 {
-		r.startCrowd(seed/contenderSeeds%4 == 2)
+	if t.has("crowd", 2) {
+		r.startCrowd(t.has("reads by key", 2))
 	} else {
 		r.startStreams()
 	}
-	if !w.Run(w.Now().Add(auditTime), func() bool { return r.running == 0 }) {
-		r.report("%d tasks have not returned", r.running)
-	}
-	return r
+	t.awaitTasks(usualTime)
 }
 
 // startCrowd starts serializable transactions that each read a range and insert into it, so that only one of any
@@ -98,12 +72,12 @@ func (r *contenderScenario) startCrowd(byKey bool) {
 	unequal := draw(w, false, true)
 	for i := range size {
 		c := contender{name: fmt.Sprint("seat/", i), db: r.far, options: []app.TxnOption{app.Serializable()}}
-		c.bound = time.Duration(size) * roundTime
+		c.usual = time.Duration(size) * roundTime
 		var work time.Duration
 		if unequal {
 			c.db, work = draw(w, r.far, r.far, r.near), draw(w, 0, 0, slowWork)
 			c.options = append(c.options, draw(w, nil, nil, app.Pessimistic()))
-			c.bound += time.Duration(size) * slowWork
+			c.usual += time.Duration(size) * slowWork
 		}
 		c.body = func(ctx context.Context, task *sim.Task, tx *app.Txn) error {
 			seats, err := countSeats(ctx, tx, size, byKey)
@@ -113,7 +87,7 @@ func (r *contenderScenario) startCrowd(byKey bool) {
 			task.Sleep(work)
 			return errors.Join(err, tx.Put([]byte(c.name), []byte("taken")))
 		}
-		r.start(&c, 0)
+		r.enter(&c, 0)
 	}
 }
 
@@ -140,7 +114,7 @@ func (r *contenderScenario) startStreams() {
 	keys := byteKeys("counter/0", "counter/1", "counter/2")[:draw(w, 1, counters)]
 	for i := range 3 {
 		work := draw(w, 0, slowWork)
-		c := contender{name: fmt.Sprint("locker", i), db: draw(w, r.far, r.far, r.near), bound: turnTime}
+		c := contender{name: fmt.Sprint("locker", i), db: draw(w, r.far, r.far, r.near), usual: turnTime}
 		c.options = []app.TxnOption{app.Pessimistic(), draw(w, nil, app.Serializable())}
 		c.body = func(ctx context.Context, task *sim.Task, tx *app.Txn) error {
 			return incrementAll(ctx, task, tx, keys, work)
@@ -165,7 +139,7 @@ func (r *contenderScenario) startStreams() {
 				return err
 			}
 		}
-		r.start(&c, 100*time.Millisecond)
+		r.enter(&c, 100*time.Millisecond)
 	}
 	for i := range 2 {
 		options := draw(w, nil, []app.TxnOption{app.Pessimistic()}, []app.TxnOption{app.Serializable()})
@@ -173,7 +147,7 @@ func (r *contenderScenario) startStreams() {
 		w.Go(fmt.Sprint("stream", i), func(task *sim.Task) {
 			for n := i; r.running > 0; n++ {
 				r.update(task, &contender{
-					name: task.Name(), db: r.near, options: options, bound: turnTime,
+					name: task.Name(), db: r.near, options: options, usual: turnTime,
 					body: func(ctx context.Context, task *sim.Task, tx *app.Txn) error {
 						return incrementAll(ctx, task, tx, keys[n%len(keys):][:1], 0)
 					},
@@ -228,28 +202,21 @@ func byteKeys(keys ...string) (list [][]byte) {
 	return list
 }
 
-// start runs a contender after a delay.
-func (r *contenderScenario) start(c *contender, delay time.Duration) {
-	r.running++
-	r.world.Go(c.name, func(task *sim.Task) {
+// enter runs a contender after a delay.
+func (r *contenderScenario) enter(c *contender, delay time.Duration) {
+	r.spawn(c.name, func(task *sim.Task) {
 		task.Sleep(delay)
 		r.update(task, c)
-		r.running--
 	})
 }
 
 func (r *contenderScenario) update(task *sim.Task, c *contender) {
-	ctx, cancel := embed.Context(r.world, c.bound)
-	defer cancel()
-	err := c.db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
-		r.runs++
-		return c.body(ctx, task, tx)
-	}, c.options...)
-	if err != nil {
-		r.report("%s has not committed within %v on a healthy cluster: %v", c.name, c.bound, err)
-	}
-}
-
-func (r *contenderScenario) report(format string, args ...any) {
-	r.violations = append(r.violations, "contenders: "+fmt.Sprintf(format, args...))
+	runs := 0
+	r.must(c.name, c.usual, func(ctx context.Context) error {
+		return c.db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
+			runs++
+			r.observer.markIf(MarkContended, runs > 1)
+			return c.body(ctx, task, tx)
+		}, c.options...)
+	})
 }

@@ -5,15 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/embed"
 	"github.com/tikvx/tikvx/app"
-	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/simrun/verdict"
 )
 
 // Parameters of the hot read scenario, in which so many tasks read a few keys that their gets are merged. Others write,
@@ -22,11 +21,17 @@ const (
 	hotKeys    = 12
 	hotReaders = 48
 	hotWriters = 2
+	// hotPeriod is how long the tasks make calls.
+	hotPeriod = time.Second
 )
+
+func hotKey(i int) []byte { return fmt.Appendf(nil, "hot/%02d", i) }
 
 // hotReadScenario is one run of the scenario.
 type hotReadScenario struct {
-	hotScenario
+	*trial
+	// end is when the tasks stop. It is 0 during the set-up.
+	end            ports.Instant
 	reader, writer *app.Client
 	// shared is the timestamp of the readers that take none of their own.
 	shared ports.Timestamp
@@ -43,35 +48,21 @@ type hotRead struct {
 	value    []byte
 }
 
-func runHotReadScenario(seed uint64, trace io.Writer) Report {
-	s := &hotReadScenario{name: "hot reads"}
-	w, err := sim.New(sim.Config{
-		Seed: seed, Faults: sim.AllFaults, TiKV85: onTiKV85(seed), Trace: trace, Reads: sim.Capacity{PerSecond: 2000},
-	})
-	if err != nil {
-		s.failf("%v", err)
-		return s.report
-	}
-	defer w.Close()
-	s.world = w
-	knobs := sm.DefaultKnobs()
-	knobs.MergeAfter = draw(w, knobs.MergeAfter, 2, 1)
-	var readerErr, writerErr error
-	s.reader, _, readerErr = embed.Tasks(w, "reader", seed, app.WithKnobs(knobs))
-	s.writer, _, writerErr = embed.Tasks(w, "writer", seed+1, draw(w, nil, app.FastCommits()))
-	if err := errors.Join(readerErr, writerErr); err != nil {
-		s.failf("%v", err)
-		return s.report
-	}
-	s.watchBatches(seed/hotSeeds%4 == 3)
-	lockTime := draw(w, 0, 10*time.Millisecond, 40*time.Millisecond)
+func runHotReads(t *trial) {
+	s, config := &hotReadScenario{trial: t}, t.steadily(sim.AllFaults)
+	config.Reads = sim.Capacity{PerSecond: 2000}
+	w := t.start(setup{Config: config})
+	s.writer, _ = t.open("writer")
+	t.knobs.MergeAfter = t.pick(t.knobs.MergeAfter, 2, 1)
+	s.reader, _ = t.open("reader")
+	s.watchBatches(t.has("no commit_ts in replies", 4))
+	lockTime := t.pick(0, 10*time.Millisecond, 40*time.Millisecond)
 	w.Intercept(ports.VerbCommit, func(x *sim.Exchange) {
 		if s.end != 0 { // the set-up is over
 			x.Delay(lockTime)
 		}
 	})
-	s.run(s.setUp, s.audit)
-	return s.report
+	t.runPhases(s.setUp, s.audit)
 }
 
 // setUp writes the keys, and starts the other tasks.
@@ -82,10 +73,10 @@ func (s *hotReadScenario) setUp(task *sim.Task) {
 	}
 	s.end = w.Now().Add(hotPeriod)
 	for i := range hotWriters {
-		s.start(fmt.Sprint("writer", i), s.keepWriting)
+		s.spawn(fmt.Sprint("writer", i), s.keepWriting)
 	}
 	for i := range hotReaders {
-		s.start(fmt.Sprint("reader", i), func(task *sim.Task) {
+		s.spawn(fmt.Sprint("reader", i), func(task *sim.Task) {
 			for w.Now() < s.end {
 				s.read(i)
 				task.Sleep(100 * time.Microsecond)
@@ -123,9 +114,7 @@ func (s *hotReadScenario) write(key int, value []byte) {
 	} else {
 		err = tx.Put(hotKey(key), value)
 	}
-	if err != nil {
-		s.failf("%v", err)
-	}
+	s.explains(err)
 	if commit, err := tx.Commit(ctx); err == nil {
 		s.acknowledged[key] = max(s.acknowledged[key], commit.TS)
 	}
@@ -151,6 +140,8 @@ func (s *hotReadScenario) read(i int) {
 	}
 	if err == nil || errors.Is(err, app.ErrNotFound) {
 		s.reads = append(s.reads, r)
+	} else {
+		s.explains(err)
 	}
 }
 
@@ -167,16 +158,14 @@ func (s *hotReadScenario) readTimestamp(ctx context.Context, shared bool) (ports
 
 // audit removes the locks, and compares each get with the stored versions.
 func (s *hotReadScenario) audit(*sim.Task) {
-	ctx, cancel := embed.Context(s.world, auditTime)
-	defer cancel()
-	err := s.writer.Update(ctx, func(_ context.Context, tx *app.Txn) (err error) {
-		for key := range hotKeys {
-			err = errors.Join(err, tx.Put(hotKey(key), []byte("last")))
-		}
-		return err
-	})
-	if err != nil {
-		s.failf("the audit failed: %v", err)
+	if !s.must("the audit", usualTime, func(ctx context.Context) error {
+		return s.writer.Update(ctx, func(_ context.Context, tx *app.Txn) (err error) {
+			for key := range hotKeys {
+				err = errors.Join(err, tx.Put(hotKey(key), []byte("last")))
+			}
+			return err
+		})
+	}) {
 		return
 	}
 	var versions [hotKeys][]sim.Version
@@ -185,7 +174,7 @@ func (s *hotReadScenario) audit(*sim.Task) {
 	}
 	if i := slices.IndexFunc(s.reads, func(r hotRead) bool { return !r.matches(versions[r.key]) }); i >= 0 {
 		r := s.reads[i]
-		s.failf("a get of %s between %d and %d returned %q", hotKey(r.key), r.from, r.to, r.value)
+		s.failf(verdict.Snapshots, "a get of %s between %d and %d returned %q", hotKey(r.key), r.from, r.to, r.value)
 	}
 }
 

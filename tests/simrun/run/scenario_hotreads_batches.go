@@ -21,7 +21,7 @@ func (s *hotReadScenario) watchBatches(oldStores bool) {
 	w := s.world
 	w.Intercept(ports.VerbBatchGet, func(x *sim.Exchange) {
 		if !w.Healed() && w.Choose(sim.SiteWorkload, 128) == 1 {
-			s.report.Marks[MarkMergedLost]++
+			s.Marks[MarkMergedLost]++
 			x.Fail(ports.CauseConnection)
 			return
 		}
@@ -38,7 +38,7 @@ func (s *hotReadScenario) watchBatches(oldStores bool) {
 		last := &s.lastBatch
 		if q, ok := x.Request.(*ports.GetRequest); ok && w.Current() == nil && w.Now() == last.at && q.TS <= last.ts {
 			if mark, inBatch := last.repeats[string(q.Key)]; inBatch {
-				s.report.Marks[mark]++
+				s.Marks[mark]++
 			}
 		}
 	})
@@ -57,7 +57,7 @@ func (s *hotReadScenario) distort(r *ports.BatchGetReply, oldStores bool) {
 
 func (s *hotReadScenario) onBatchReply(q *ports.BatchGetRequest, r *ports.BatchGetReply) {
 	if r.Fault != nil {
-		s.report.Marks[MarkMergedRegionError]++
+		s.Marks[MarkMergedRegionError]++
 		return
 	}
 	repeats := map[string]Mark{}
@@ -73,9 +73,9 @@ func (s *hotReadScenario) onBatchReply(q *ports.BatchGetRequest, r *ports.BatchG
 		return
 	}
 	if q.NeedCommitTS {
-		s.report.Marks[MarkMergedMixed]++
+		s.Marks[MarkMergedMixed]++
 	} else {
-		s.report.Marks[MarkMerged]++
+		s.Marks[MarkMerged]++
 	}
 	for _, p := range r.Pairs {
 		switch {

@@ -4,15 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/embed"
 	"github.com/tikvx/tikvx/app"
-	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
 	"github.com/tikvx/tikvx/tests/simrun/load"
+	"github.com/tikvx/tikvx/tests/simrun/verdict"
 )
 
 // Parameters of the hot write scenario, in which so many tasks put and delete a few raw keys that their writes are
@@ -25,7 +24,7 @@ const (
 
 // hotWriteScenario is one run of the scenario.
 type hotWriteScenario struct {
-	hotScenario
+	*trial
 	writer, swapper *app.Client
 	ops             []load.RegisterOp
 	// values counts the written values, which are all different.
@@ -36,30 +35,15 @@ type hotWriteScenario struct {
 	returned map[string]bool
 }
 
-func runHotWriteScenario(seed uint64, trace io.Writer) Report {
-	s := &hotWriteScenario{name: "hot writes", returned: map[string]bool{}}
-	w, err := sim.New(sim.Config{
-		Seed: seed, Faults: sim.AllFaults, TiKV85: onTiKV85(seed), Trace: trace, RawKeys: true,
-		Writes: sim.Capacity{PerSecond: 500},
-	})
-	if err != nil {
-		s.failf("%v", err)
-		return s.report
-	}
-	defer w.Close()
-	s.world = w
-	knobs := sm.DefaultKnobs()
-	knobs.MergeWritesAfter = draw(w, knobs.MergeWritesAfter, 2, 1)
-	var writerErr, swapperErr error
-	s.writer, _, writerErr = embed.Tasks(w, "writer", seed, app.WithKnobs(knobs))
-	s.swapper, _, swapperErr = embed.Tasks(w, "swapper", seed+1)
-	if err := errors.Join(writerErr, swapperErr); err != nil {
-		s.failf("%v", err)
-		return s.report
-	}
+func runHotWrites(t *trial) {
+	s, config := &hotWriteScenario{trial: t, returned: map[string]bool{}}, t.steadily(sim.AllFaults)
+	config.RawKeys, config.Writes = true, sim.Capacity{PerSecond: 500}
+	w := t.start(setup{Config: config})
+	s.swapper, _ = t.open("swapper")
+	t.knobs.MergeWritesAfter = t.pick(t.knobs.MergeWritesAfter, 2, 1)
+	s.writer, _ = t.open("writer")
 	w.Intercept(ports.VerbNone, s.onRequest)
-	s.run(s.setUp, s.audit)
-	return s.report
+	t.runPhases(s.setUp, s.audit)
 }
 
 // setUp makes a few writes that meet no queue, and starts the other tasks.
@@ -68,10 +52,10 @@ func (s *hotWriteScenario) setUp(task *sim.Task) {
 	for cell := range 4 {
 		s.write(0, cell)
 	}
-	s.end = w.Now().Add(hotPeriod)
+	end := w.Now().Add(hotPeriod)
 	for i := range hotPutters + hotSwappers {
-		s.start(fmt.Sprint("writer", i), func(task *sim.Task) {
-			for w.Now() < s.end {
+		s.spawn(fmt.Sprint("writer", i), func(task *sim.Task) {
+			for w.Now() < end {
 				if cell := w.Choose(sim.SiteWorkload, hotCells); i >= hotPutters {
 					s.swap(i, cell)
 				} else if s.write(i, cell); draw(w, false, true) {
@@ -121,7 +105,7 @@ func (s *hotWriteScenario) write(client, cell int) {
 	s.returned[op.New] = true
 	s.record(op, err)
 	if errors.Is(err, context.Canceled) && app.OutcomeOf(err) == app.NotApplied {
-		s.report.Marks[MarkMergedWriteWithdrawn]++
+		s.Marks[MarkMergedWriteWithdrawn]++
 	}
 }
 
@@ -132,6 +116,7 @@ func (s *hotWriteScenario) read(client, cell int, db *app.Client) (value string,
 	op := load.RegisterOp{Kind: load.RegisterRead, Register: cell, Client: client, Began: s.world.Now()}
 	found, err := db.Raw().Get(ctx, hotKey(cell))
 	if err != nil && !errors.Is(err, app.ErrNotFound) {
+		s.explains(err)
 		return "", false
 	}
 	op.Found = string(found)
@@ -175,14 +160,14 @@ func (s *hotWriteScenario) onRequest(x *sim.Exchange) {
 	}
 	for _, p := range pairs {
 		if s.returned[string(p.Value)] {
-			s.failf("the put of %s to %s was sent after its call had returned", p.Value, p.Key)
+			s.failf(verdict.RawOrder, "the put of %s to %s was sent after its call had returned", p.Value, p.Key)
 		}
 	}
 }
 
 // disturbBatch makes some batches fail, and counts the ways in which they end.
 func (s *hotWriteScenario) disturbBatch(x *sim.Exchange, applied Mark) {
-	w, marks := s.world, &s.report.Marks
+	w, marks := s.world, &s.Marks
 	switch choice := w.Choose(sim.SiteWorkload, 256); {
 	case choice == 1 && !w.Healed():
 		marks[MarkMergedWritesLost]++
@@ -204,11 +189,9 @@ func (s *hotWriteScenario) disturbBatch(x *sim.Exchange, applied Mark) {
 // audit reads each cell once more, and checks the history.
 func (s *hotWriteScenario) audit(*sim.Task) {
 	for cell := range hotCells {
-		for ok, end := false, s.world.Now().Add(auditTime); !ok && s.world.Now() < end; {
+		for ok := false; !ok; {
 			_, ok = s.read(0, cell, s.swapper)
 		}
 	}
-	for _, line := range checkLinearizable(s.ops) {
-		s.failf("%s", line)
-	}
+	s.FailAll(verdict.RawKeys, checkLinearizable(s.ops))
 }

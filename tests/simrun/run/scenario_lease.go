@@ -3,24 +3,20 @@ package run
 import (
 	"context"
 	"fmt"
-	"io"
-	"testing"
 	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/simrun/verdict"
 )
 
 const (
-	// One seed in leaseSeeds runs the lease scenario, and another the slowness scenario. The number is odd, so that they
-	// run both with and without fast commits.
-	leaseSeeds      = 11
 	leaseCandidates = 3
 	// leaseFaultPeriod is how long faults are injected, in TTLs.
 	leaseFaultPeriod = 4
-	// takeoverSlack is how much of PD's time a takeover may need on a healthy cluster, in addition to the TTL.
+	// takeoverSlack is how much of PD's time a takeover usually needs on a healthy cluster, in addition to the TTL.
 	takeoverSlack = 10 * time.Second
 	// leaseTick is the interval at which the scenario checks the holders' contexts, and may inject a fault.
 	leaseTick = 250 * time.Millisecond
@@ -36,52 +32,25 @@ var fencedKeys = [...]string{"data/a", "data/b", "data/x"}
 // clock. Package lease uses goroutines and package time, so the scenario runs on [simtest]. Its tasks use the shared
 // fields only after a call of the World, which orders them.
 type leaseScenario struct {
-	w    *simtest.World
-	ttl  time.Duration
-	fast bool
+	*trial
+	w       *simtest.World
+	connect opener
+	ttl     time.Duration
 	// healed is set once the faults have ended.
 	healed     bool
 	candidates []*candidate
 	history    leaseHistory
-	marks      Marks
 }
 
-// addLeaseScenario runs a scenario of leases, if the seed selects one.
-func (r *Report) addLeaseScenario(trace io.Writer) {
-	var own Report
-	switch r.Seed % leaseSeeds {
-	case 5:
-		own = runLeaseScenario(r.Seed, trace)
-	case 8:
-		own = runSlownessScenario(r.Seed, trace)
-	}
-	r.Wrong = append(r.Wrong, own.Wrong...)
-	r.Marks.Add(&own.Marks)
+func runLease(t *trial) {
+	s := &leaseScenario{trial: t, ttl: t.pick[time.Duration](6, 9, 12) * time.Second}
+	t.simulate(setup{
+		Faults: sim.AllFaults, Splits: byteKeys("data/m", "e"), Disturbance: 200 * time.Millisecond << t.random.IntN(5),
+	}, verdict.Documented, s.run)
 }
 
-// runLeaseScenario runs the scenario on a cluster of its own.
-func runLeaseScenario(seed uint64, trace io.Writer) Report {
-	s := &leaseScenario{ttl: time.Duration(6+seed%3*3) * time.Second, fast: seed%2 == 1}
-	config := sim.Config{
-		Faults: sim.AllFaults, Trace: trace, TiKV85: onTiKV85(seed), Splits: [][]byte{[]byte("data/m"), []byte("e")},
-		Disturbance: 200 * time.Millisecond << (seed / 2 % 5),
-	}
-	return s.try(config, seed, s.run)
-}
-
-// try runs a test of the scenario, and returns its report.
-func (s *leaseScenario) try(config sim.Config, seed uint64, test simtest.Test) Report {
-	// A synctest bubble needs a testing.T, which a program does not have. Try reports nothing to it.
-	result := simtest.Try(new(testing.T), config, seed, test)
-	report := Report{Seed: seed, Marks: s.marks, Hash: result.Hash, Events: result.Events}
-	for _, f := range result.Failures {
-		report.Wrong = append(report.Wrong, "lease: "+f.Text)
-	}
-	return report
-}
-
-func (s *leaseScenario) run(w *simtest.World, db *app.Client) {
-	s.w, s.history.ttl = w, s.ttl
+func (s *leaseScenario) run(w *simtest.World, open opener) {
+	s.w, s.connect, s.history = w, open, leaseHistory{ttl: s.ttl, findings: &s.Findings}
 	campaign, stop := context.WithCancel(w.Context())
 	defer stop()
 	for i := range leaseCandidates {
@@ -97,7 +66,7 @@ func (s *leaseScenario) run(w *simtest.World, db *app.Client) {
 	s.awaitTakeover()
 	stop()
 	w.Wait()
-	s.checkHistory(db)
+	s.checkHistory(open("auditor"))
 }
 
 // checkHistory closes the candidates' clients, and checks the stored versions.
@@ -105,14 +74,11 @@ func (s *leaseScenario) checkHistory(db *app.Client) {
 	w := s.w
 	s.resolveLocks(db)
 	w.Do(func(world *sim.World) {
-		s.history.checkRecords(world.Versions([]byte(leaseKey)), &s.marks)
+		s.history.checkRecords(world.Versions([]byte(leaseKey)), &s.Marks)
 		for _, key := range fencedKeys {
-			s.history.checkWrites(key, world.Versions([]byte(key)), &s.marks)
+			s.history.checkWrites(key, world.Versions([]byte(key)), &s.Marks)
 		}
 	})
-	for _, wrong := range s.history.violations {
-		w.Errorf("%s", wrong)
-	}
 }
 
 // tick waits for leaseTick, checks the holders' contexts, and returns PD's time.
@@ -164,7 +130,7 @@ func (s *leaseScenario) injectFault() {
 }
 
 // awaitTakeover heals the cluster and closes the holders' clients without releasing their leases. A candidate must then
-// acquire the lease within the TTL plus takeoverSlack, measured in PD's time.
+// acquire the lease. The time is measured by PD's clock.
 func (s *leaseScenario) awaitTakeover() {
 	var healedAt ports.Timestamp
 	s.w.Do(func(world *sim.World) {
@@ -177,15 +143,16 @@ func (s *leaseScenario) awaitTakeover() {
 			c.crash()
 		}
 	}
-	for {
-		elapsed := s.tick().Time().Sub(healedAt.Time())
-		if len(s.history.tenures) > before {
+	usual := s.ttl + takeoverSlack
+	var elapsed time.Duration
+	for len(s.history.tenures) == before {
+		if elapsed = s.tick().Time().Sub(healedAt.Time()); elapsed > generous*usual {
+			s.history.failf(verdict.Liveness, "no holder %v of PD's time after healing, with a TTL of %v", elapsed, s.ttl)
 			return
 		}
-		if elapsed > s.ttl+takeoverSlack {
-			s.history.failf("no holder %v of PD's time after healing, with a TTL of %v", elapsed, s.ttl)
-			return
-		}
+	}
+	if elapsed > usual {
+		s.Lapse(verdict.Slow, "a takeover: %v with a TTL of %v", elapsed, s.ttl)
 	}
 }
 

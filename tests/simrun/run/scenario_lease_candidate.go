@@ -26,11 +26,8 @@ type candidate struct {
 }
 
 func (c *candidate) open(opts ...app.ClientOption) {
-	if c.fast {
-		opts = append(opts, app.FastCommits())
-	}
 	c.name = fmt.Sprintf("candidate%d.%d", c.id, c.restarts)
-	c.db = c.w.Client(c.name, opts...)
+	c.db = c.connect(c.name, opts...)
 	c.restarts++
 }
 
@@ -71,7 +68,7 @@ func (c *candidate) step(ctx context.Context) error {
 	switch c.w.Choose(6) {
 	case 0:
 		pruned, err := lease.Prune(ctx, c.db, []byte(leasePrefix))
-		c.w.Do(func(*sim.World) { c.marks[MarkLeasePruned] += uint64(pruned) })
+		c.w.Do(func(*sim.World) { c.Marks[MarkLeasePruned] += uint64(pruned) })
 		return err
 	case 1, 2:
 		return lease.Lead(ctx, c.db, key, func(ctx context.Context, l *lease.Lease) error {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"time"
 
@@ -12,8 +11,8 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/lease"
-	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/simrun/verdict"
 )
 
 // slowParty is the party that answers everything late.
@@ -48,39 +47,32 @@ type slownessScenario struct {
 	progress leaseProgress
 }
 
-// runSlownessScenario runs the scenario on a cluster of its own.
-func runSlownessScenario(seed uint64, trace io.Writer) Report {
-	random := sm.NewRand(seed)
-	s := new(slownessScenario)
-	s.ttl, s.fast = [...]time.Duration{6, 15, 45}[random.Below(3)]*time.Second, seed%2 == 1
-	s.party = [...]slowParty{slowClient, slowClient, distantClient, slowStore, slowDisk, slowPD}[random.Below(6)]
+func runLeaseSlowness(t *trial) {
+	s := &slownessScenario{trial: t, ttl: t.pick[time.Duration](6, 15, 45) * time.Second}
+	s.party = t.pick(slowClient, slowClient, distantClient, slowStore, slowDisk, slowPD)
 	// The delay is between a twentieth and a half of the TTL. Short ones, with which a party is healthy, are more likely.
-	s.delay = s.ttl * 10 / time.Duration(20+random.Below(181))
-	s.onRequests, s.sudden = random.Below(2) == 0, random.Below(2) == 0
-	if seed/leaseSeeds%3 == 1 {
-		s.drawSlowWriter(&random)
-	}
-	config := sim.Config{Trace: trace, TiKV85: onTiKV85(seed), Splits: [][]byte{[]byte("e")}}
-	report := s.try(config, seed, s.run)
-	for i := range report.Wrong {
-		report.Wrong[i] += fmt.Sprintf(" (TTL %v, fast commits %t, %+v)", s.ttl, s.fast, s.slowness)
-	}
-	return report
+	s.delay = s.ttl * 10 / time.Duration(20+t.random.IntN(181))
+	s.onRequests, s.sudden = t.pick(false, true), t.pick(false, true)
+	t.simulate(setup{Splits: byteKeys("e"), clients: defaultLimits}, verdict.Documented, s.run)
+	t.Dealt = fmt.Sprintf("TTL %v, %+v", s.ttl, s.slowness)
 }
 
 // drawSlowWriter draws the most harmful candidate. It campaigns first and commits its record in each attempt, but does
 // not learn that within a third of the TTL. A candidate whose reads are slow, too, rarely gets that far each time.
-func (s *slownessScenario) drawSlowWriter(random *sm.Rand) {
+func (s *slownessScenario) drawSlowWriter() {
 	writes := time.Duration(2) // Prewrite and Commit
 	if s.fast {
 		writes = 1
 	}
 	s.party, s.onRequests, s.sudden = slowWriter, false, false
-	s.delay = s.ttl / 3 / writes * time.Duration(105+random.Below(36)) / 100
+	s.delay = s.ttl / 3 / writes * time.Duration(105+s.random.IntN(36)) / 100
 }
 
-func (s *slownessScenario) run(w *simtest.World, _ *app.Client) {
-	s.w, s.history.ttl = w, s.ttl
+func (s *slownessScenario) run(w *simtest.World, open opener) {
+	s.w, s.connect, s.history = w, open, leaseHistory{ttl: s.ttl, findings: &s.Findings}
+	if s.has("slow writer", 3) {
+		s.drawSlowWriter()
+	}
 	s.progress.history = &s.history
 	campaign, stop := context.WithCancel(w.Context())
 	defer stop()
@@ -118,7 +110,7 @@ func (s *slownessScenario) run(w *simtest.World, _ *app.Client) {
 	if s.progress.campaigns[0].healthy {
 		s.giveUp(s.candidates[0])
 	}
-	s.checkHistory(w.Client("auditor", app.WithPD(app.PDOptions{Timeout: s.ttl}), app.WithDefaultTimeout(time.Hour)))
+	s.checkHistory(open("auditor", app.WithPD(app.PDOptions{Timeout: s.ttl}), app.WithDefaultTimeout(time.Hour)))
 }
 
 func (s *slownessScenario) wait(d time.Duration) {
@@ -232,7 +224,7 @@ func (s *slownessScenario) giveUp(c *candidate) {
 		time.Sleep(s.ttl * 2 / 3)
 		s.w.Do(func(world *sim.World) {
 			if versions := world.Versions(key); len(versions) > 0 && !versions[0].Deleted {
-				s.history.failf("a call that gave up after %v has left a record: %v", timeout, err)
+				s.history.failf(verdict.Documented, "a call that gave up after %v has left a record: %v", timeout, err)
 			}
 		})
 	}

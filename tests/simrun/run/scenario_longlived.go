@@ -4,23 +4,20 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim"
-	"github.com/tikvx/tikvx/adapters/sim/embed"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/ports"
 	"github.com/tikvx/tikvx/tests/simrun/load"
+	"github.com/tikvx/tikvx/tests/simrun/verdict"
 )
 
 // Parameters of the long-lived client scenario. The cluster changes permanently in a way that makes no request fail,
 // and the client must still notice the change.
 const (
-	// One seed in longLivedSeeds also runs this scenario.
-	longLivedSeeds = 8
 	// noticeTime is how long a client may take to notice a change. forgetTime is how long it may keep a removed store in
 	// its store cache.
 	noticeTime = 90 * time.Second
@@ -31,10 +28,9 @@ const (
 
 // longLivedScenario holds the state of the scenario. The client is in the same zone as the stores near and spare.
 type longLivedScenario struct {
-	world      *sim.World
-	task       *sim.Task
-	db         *app.Client
-	violations []string
+	*trial
+	task *sim.Task
+	db   *app.Client
 	// region is the region of the key. It has its leader on store leader, a follower on near, and no peer on spare.
 	region              ports.RegionID
 	leader, near, spare ports.StoreID
@@ -45,38 +41,23 @@ type longLivedScenario struct {
 
 var longLivedKey = []byte("k")
 
-// runLongLivedScenario applies the cluster change that the seed selects, and returns the violations.
-func runLongLivedScenario(seed uint64, trace io.Writer, opts ...app.ClientOption) []string {
-	w, err := sim.New(sim.Config{
-		Chooser: sim.NewSeeded(seed, 0), Trace: trace, Stores: 4, API: sim.APIV2,
-		Keyspaces: []ports.Keyspace{{ID: 1, Name: "shop"}},
-		TiKV85:    onTiKV85(seed),
+// runLongLived applies one change of the cluster.
+func runLongLived(t *trial) {
+	w := t.start(setup{
+		Stores: 4, API: sim.APIV2, Keyspaces: []ports.Keyspace{{ID: 1, Name: "shop"}}, clients: defaultLimits,
 	})
-	if err != nil {
-		return []string{err.Error()}
-	}
-	defer w.Close()
-	r := &longLivedScenario{world: w}
+	r := &longLivedScenario{trial: t}
 	r.assignStores()
-	w.Watch(r)
-	r.db, _, err = embed.Tasks(w, "caller", seed, append(opts, app.WithZone("c"), app.WithKeyspace("shop"))...)
-	if err != nil {
-		return []string{err.Error()}
-	}
-	changes := [...]func(){r.moveReplica, r.isolateStore, r.retireStore, r.disableKeyspace}
-	done := false
-	w.Go("aging", func(t *sim.Task) {
-		r.task = t
-		r.must("the first write", r.write)
-		t.Sleep(time.Duration(30+w.Choose(sim.SiteWorkload, 60)) * time.Second)
-		changes[seed/longLivedSeeds%uint64(len(changes))]()
-		r.must("Close", r.db.Close)
-		done = true
+	w.Watch(longLivedObserver{t.observer, r})
+	r.db, _ = t.open("caller", app.WithZone("c"), app.WithKeyspace("shop"))
+	change := t.pick(r.moveReplica, r.isolateStore, r.retireStore, r.disableKeyspace)
+	t.do("aging", 2*forgetTime, func(task *sim.Task) {
+		r.task = task
+		r.must("the first write", load.CallTimeout, r.write)
+		task.Sleep(time.Duration(30+t.choose(60)) * time.Second)
+		change()
+		r.must("Close", load.CallTimeout, r.db.Close)
 	})
-	if w.Run(w.Now().Add(time.Hour), func() bool { return done }); !done {
-		r.report("a call has not returned")
-	}
-	return r.violations
 }
 
 // assignStores finds the stores of the key's region, and labels near and spare with the client's zone.
@@ -102,22 +83,6 @@ func (r *longLivedScenario) assignStores() {
 	}
 }
 
-func (r *longLivedScenario) report(format string, args ...any) {
-	r.violations = append(r.violations, "a long-lived client: "+fmt.Sprintf(format, args...))
-}
-
-func (r *longLivedScenario) call(f func(context.Context) error) error {
-	ctx, cancel := embed.Context(r.world, load.CallTimeout)
-	defer cancel()
-	return f(ctx)
-}
-
-func (r *longLivedScenario) must(what string, f func(context.Context) error) {
-	if err := r.call(f); err != nil {
-		r.report("%s failed: %v", what, err)
-	}
-}
-
 func (r *longLivedScenario) write(ctx context.Context) error {
 	return r.db.Update(ctx, func(_ context.Context, tx *app.Txn) error { return tx.Put(longLivedKey, []byte("v")) })
 }
@@ -125,7 +90,7 @@ func (r *longLivedScenario) write(ctx context.Context) error {
 // readClosest reads from the closest replica every few seconds, for the duration d.
 func (r *longLivedScenario) readClosest(d time.Duration) {
 	for end := r.world.Now().Add(d); r.world.Now() < end; {
-		r.must("a read", func(ctx context.Context) error {
+		r.must("a read", load.CallTimeout, func(ctx context.Context) error {
 			snap, err := r.db.Snapshot(ctx, app.ReplicaRead(app.Closest))
 			if err == nil {
 				_, err = snap.Get(ctx, longLivedKey)
@@ -144,7 +109,8 @@ func (r *longLivedScenario) moveReplica() {
 	r.readClosest(20 * time.Second)
 	w.MovePeer(r.region, r.near, r.spare)
 	if r.readClosest(noticeTime); r.reader != r.spare {
-		r.report("store %d serves the closest reads %v after the replica has moved within the zone", r.reader, noticeTime)
+		r.failf(verdict.NewReplica, "store %d serves the closest reads %v after the replica has moved within the zone",
+			r.reader, noticeTime)
 	}
 }
 
@@ -162,12 +128,12 @@ func (r *longLivedScenario) isolateStore() {
 		_, err = r.db.SnapshotAt(ts, app.StaleRead()).Get(ctx, longLivedKey)
 		return err
 	}
-	r.must("a stale read", staleRead)
+	r.must("a stale read", load.CallTimeout, staleRead)
 	w.Isolate([...]ports.StoreID{r.near, r.leader}[w.Choose(sim.SiteWorkload, 2)])
 	r.task.Sleep(noticeTime)
-	r.must("a stale read beside an isolated store", staleRead)
+	r.must("a stale read beside an isolated store", load.CallTimeout, staleRead)
 	w.SilencePD(ports.Forever)
-	r.must("a stale read without PD", staleRead)
+	r.must("a stale read without PD", load.CallTimeout, staleRead)
 	w.ResumePD()
 }
 
@@ -177,59 +143,48 @@ func (r *longLivedScenario) retireStore() {
 	w.Crash(r.leader)
 	w.Crash(r.spare)
 	w.SetStoreRecord(r.spare, sim.StoreRecord{State: ports.StoreTombstone, Unknown: w.Choose(sim.SiteWorkload, 2) == 1})
-	r.must("a write after a crash", r.write)
+	r.must("a write after a crash", load.CallTimeout, r.write)
 	if r.task.Sleep(forgetTime); r.probes == 0 || r.probes > maxIdleProbes {
-		r.report("%d probes in %v without a call", r.probes, forgetTime)
+		r.failf(verdict.IdleProbes, "%d probes in %v without a call", r.probes, forgetTime)
 	}
 	if slices.ContainsFunc(r.db.Health().Stores, func(s app.StoreHealth) bool { return s.ID == r.spare }) {
-		r.report("a store is still known %v after its removal", forgetTime)
+		r.failf(verdict.RemovedStore, "a store is still known %v after its removal", forgetTime)
 	}
 	w.Restart(r.leader, "")
 	r.task.Sleep(time.Second)
 	for !w.Transfer(r.region, r.leader) {
 		r.task.Sleep(time.Second)
 	}
-	began := w.Now()
-	if r.must("a write at a store that is back", r.write); w.Now().Sub(began) > 2*time.Second {
-		r.report("a write at a store that is back took %v", w.Now().Sub(began))
-	}
+	r.must("a write at a store that is back", 2*time.Second, r.write)
 }
 
 // disableKeyspace disables the client's keyspace for a while.
 func (r *longLivedScenario) disableKeyspace() {
 	for _, state := range []ports.KeyspaceState{ports.KeyspaceDisabled, ports.KeyspaceEnabled} {
 		if err := r.world.SetKeyspaceState(1, state); err != nil {
-			r.report("%v", err)
+			panic(err)
 		}
 		r.task.Sleep(noticeTime)
-		err := r.call(r.write)
+		err := r.write(context.Background())
 		if enabled := state == ports.KeyspaceEnabled; enabled && err != nil || !enabled && !errors.Is(err, app.ErrRejected) {
-			r.report("a write %v after the keyspace was %v has returned %v", noticeTime, state, err)
+			r.failf(verdict.DisabledKeyspace, "a write %v after the keyspace was %v has returned %v", noticeTime, state, err)
 		}
 	}
+}
+
+// longLivedObserver also counts the client's probes, and notes which store serves its reads.
+type longLivedObserver struct {
+	*observer
+	scenario *longLivedScenario
 }
 
 // Probing implements [sim.Monitor].
-func (r *longLivedScenario) Probing(*sim.Client, ports.Endpoint) { r.probes++ }
+func (o longLivedObserver) Probing(*sim.Client, ports.Endpoint) { o.scenario.probes++ }
 
 // Answered implements [sim.Monitor].
-func (r *longLivedScenario) Answered(a *sim.Attempt, reply ports.Reply) {
+func (o longLivedObserver) Answered(a *sim.Attempt, reply ports.Reply) {
+	o.observer.Answered(a, reply)
 	if a.Request.Verb() == ports.VerbGet && reply.Region() == nil {
-		r.reader = a.To.Store
+		o.scenario.reader = a.To.Store
 	}
 }
-
-// Submitted implements [sim.Monitor].
-func (*longLivedScenario) Submitted(*sim.Attempt) {}
-
-// Executed implements [sim.Monitor].
-func (*longLivedScenario) Executed(*ports.Header, ports.Request, ports.Reply) {}
-
-// Unanswered implements [sim.Monitor].
-func (*longLivedScenario) Unanswered(*sim.Attempt, ports.CauseKind) {}
-
-// Probed implements [sim.Monitor].
-func (*longLivedScenario) Probed(*sim.Client, ports.Endpoint, ports.CauseKind) {}
-
-// Asked implements [sim.Monitor].
-func (*longLivedScenario) Asked(*sim.Client, *ports.Query) {}

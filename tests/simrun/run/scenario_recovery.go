@@ -2,8 +2,6 @@ package run
 
 import (
 	"context"
-	"fmt"
-	"io"
 	"slices"
 	"time"
 
@@ -17,12 +15,10 @@ import (
 // small versions replace those that a client has cached. The simulator's versions only grow, so the scenario first
 // shows each region to the client as several pieces with large versions, and then stops doing so.
 const (
-	// One seed in recoverySeeds also runs this scenario.
-	recoverySeeds = 8
 	// Piece i of a region has the region's ID plus i times pieceIDs, and a version of at least pieceVersion. So the first
 	// piece keeps the ID, as after a restart.
 	pieceIDs, pieceVersion = 1000, 40
-	// recoveredWithin is how long calls for a key may keep failing.
+	// recoveredWithin is how long calls for a key usually keep failing.
 	recoveredWithin = 15 * time.Second
 )
 
@@ -31,37 +27,19 @@ var recoveryKeys = [][]byte{[]byte("b"), []byte("f"), []byte("k"), []byte("p"), 
 
 // recoveryScenario holds the state and the results of the scenario.
 type recoveryScenario struct {
-	world *sim.World
-	db    *app.Client
-	raw   bool
+	*trial
+	db  *app.Client
+	raw bool
 	// cuts are the bounds between pieces, in PD's key space.
-	cuts       [][]byte
-	violations []string
+	cuts [][]byte
 }
 
-// runRecoveryScenario checks that a client finds the recreated regions, whichever of the old ones it has cached.
-func runRecoveryScenario(seed uint64, trace io.Writer, opts ...app.ClientOption) (violations []string) {
-	r := &recoveryScenario{raw: seed/recoverySeeds%2 == 0}
-	w, err := sim.New(sim.Config{
-		Chooser: sim.NewSeeded(seed, 0), Trace: trace, RawKeys: r.raw, Splits: recoveryKeys[1 : 1+seed/recoverySeeds/2%2],
-	})
-	if err != nil {
-		return []string{err.Error()}
-	}
-	defer w.Close()
-	if r.db, _, err = embed.Tasks(w, "caller", seed, opts...); err != nil {
-		return []string{err.Error()}
-	}
-	r.world = w
-	done := false
-	w.Go("caller", func(t *sim.Task) {
-		r.run(t)
-		done = true
-	})
-	if !w.Run(w.Now().Add(time.Hour), func() bool { return done }) {
-		return []string{"recreated regions: a call has not returned"}
-	}
-	return r.violations
+// runRecovery checks that a client finds the recreated regions, whichever of the old ones it has cached.
+func runRecovery(t *trial) {
+	r := &recoveryScenario{trial: t, raw: t.has("raw keys", 2)}
+	t.start(setup{RawKeys: r.raw, Splits: recoveryKeys[1:t.pick(1, 2)], clients: defaultLimits})
+	r.db, _ = t.open("caller")
+	t.do("caller", usualTime, r.run)
 }
 
 func (r *recoveryScenario) run(t *sim.Task) {
@@ -92,13 +70,8 @@ func (r *recoveryScenario) callUntilServed(t *sim.Task, key []byte, timeout time
 	for began := w.Now(); ; t.Sleep(100 * time.Millisecond) {
 		ctx, cancel := embed.Context(w, timeout)
 		err := r.call(ctx, key, writes)
-		cancel()
-		if took := w.Now().Sub(began); took > recoveredWithin {
-			r.violations = append(r.violations,
-				fmt.Sprintf("recreated regions: calls of %v for %q have failed for %v: %v", timeout, key, took, err))
-			return
-		}
-		if err == nil {
+		if cancel(); err == nil || !r.explains(err) {
+			r.checkTime("the calls for a key", began, recoveredWithin)
 			return
 		}
 	}

@@ -1,6 +1,7 @@
 package run
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -11,45 +12,17 @@ import (
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/core/ts"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/simrun/verdict"
 )
 
-// TestWatchersSeeEveryVersionOnce runs the watch scenario with and without a keyspace, GC and a hung store.
-func TestWatchersSeeEveryVersionOnce(t *testing.T) {
-	var marks Marks
-	for seed := range uint64(10) {
-		r := runWatchScenario(seed, nil)
-		require.Empty(t, r.violations, "seed %d", seed)
-		marks.Add(&r.marks)
-	}
-	require.Greater(t, marks[MarkWatched], uint64(300))
-	for _, m := range []Mark{
-		MarkWatchResumed, MarkWatchTooOld, MarkWatchResolves, MarkWatchLockRemoved, MarkAwaited, MarkFeedEpoch,
-		MarkFollowStartedOver,
-	} {
-		require.NotZero(t, marks[m], "%s", m)
-	}
-}
-
 func TestFollowerThatNeverCompletesItsSnapshotIsNoticed(t *testing.T) {
-	r := new(watchScenario)
-	r.init(0, false, nil)
-	o := r.createWorld(sim.Config{FeedInterval: time.Second})
+	r := newWatchScenario(newTrial("watch", 1), time.Second)
+	r.startCluster(setup{})
 	r.world.Intercept(ports.VerbScan, func(x *sim.Exchange) {
 		x.AnswerRegionError(ports.RegionFault{Kind: ports.FaultServerIsBusy})
 	})
-	r.run(o)
-	require.Contains(t, r.violations, "watch: the follower has not caught up")
-}
-
-func TestWatchesStayWithinTheirBound(t *testing.T) {
-	var marks Marks
-	for seed := range uint64(5) {
-		r := runStallScenario(seed, nil)
-		require.Empty(t, r.violations, "seed %d", seed)
-		marks.Add(&r.marks)
-	}
-	require.NotZero(t, marks[MarkWatchConflictLost])
-	require.NotZero(t, marks[MarkWatchDelayChecked])
+	r.run()
+	require.Contains(t, strings.Join(r.finish().Wrong, "\n"), "the follower: no end")
 }
 
 func TestDelayCheckerExcusesOnlyUnexpiredPrewritesOfTheRange(t *testing.T) {
@@ -64,13 +37,13 @@ func TestDelayCheckerExcusesOnlyUnexpiredPrewritesOfTheRange(t *testing.T) {
 		{Kind: ports.KindPessimisticLock, Key: []byte("a"), TTL: 60_000}: 1,
 	} {
 		lock.StartTS = start
-		c := delayChecker{world: w, interval: time.Second, watches: []*checkedWatch{
+		c := delayChecker{trial: &trial{world: w}, faultless: true, interval: time.Second, watches: []*checkedWatch{
 			{keys: app.SingleKey([]byte("a")), through: &start, excused: func() bool { return false }},
 		}}
 		for d := time.Duration(0); d < 15*time.Second; d += delaySampling {
 			c.sample(ts.Add(start, d), []ports.Lock{*lock})
 		}
-		require.Len(t, c.wrong, want, "%+v", lock)
+		require.Len(t, c.Wrong, want, "%+v", lock)
 	}
 }
 
@@ -94,7 +67,9 @@ func TestWatchHistoryRejectsWrongBatches(t *testing.T) {
 			{Kind: ports.KindPut, Value: two, StartTS: 20, CommitTS: 21},
 		}}
 		h.begin("watcher", app.PrefixRange(key), 5).batches = batches
-		return h.wrong()
+		var f verdict.Findings
+		h.check(&f)
+		return f.Wrong
 	}
 	require.Empty(t, wrong(batch(11, first), batch(20), batch(30, second)))
 	require.Len(t, wrong(batch(21, first)), 1, "lost")

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"slices"
 	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim"
@@ -13,36 +11,31 @@ import (
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/core/ts"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/simrun/verdict"
 )
 
 // stallScenario runs watches on a cluster without faults, together with everything that can stall them:
 //
 //  1. Writers lose conflicts, hold locks, crash and write keys that begin with "r", and regions change. Each watch must
 //     stay within its delay bound: the interval of the resolved timestamps, plus watchSlack.
-//  2. Only a plain writer and a pessimistic lock remain. After twice that bound, each watch must be as prompt as the
-//     stores' interval allows, and must cause no more scans.
+//  2. Only a plain writer and a pessimistic lock remain. After twice that bound, each watch should be as prompt as the
+//     stores' interval allows, and should cause no more scans.
 type stallScenario struct {
-	watchScenario
-	interval time.Duration
+	*watchScenario
 	// calmAt is the end of the first phase.
 	calmAt        ports.Instant
 	registrations int
 }
 
-// runStallScenario runs the scenario. Consecutive seeds differ in the interval and the keyspace.
-func runStallScenario(seed uint64, trace io.Writer, opts ...app.ClientOption) *watchScenario {
-	r := &stallScenario{interval: [...]time.Duration{1000, 200, 1000, 5000, 20_000}[seed%5] * time.Millisecond}
-	r.init(seed, seed%3 == 1, opts)
-	inStores := func(key []byte) []byte { return slices.Concat([]byte(r.prefix), key) }
-	o := r.createWorld(sim.Config{
-		Chooser: sim.NewSwarm(seed, 0), Trace: trace, TiKV85: onTiKV85(seed), Keyspaces: bankKeyspaces[:1],
-		Splits: [][]byte{inStores([]byte("b")), inStores(watchKey(watchKeys / 2))}, FeedInterval: r.interval,
+func runWatchStall(t *trial) {
+	interval := t.pick[time.Duration](1000, 200, 1000, 5000, 20_000) * time.Millisecond
+	r := &stallScenario{watchScenario: newWatchScenario(t, interval)}
+	r.startCluster(setup{
+		Chooser: sim.NewSwarm(t.random.Uint64(), 0), Stores: 3, clients: defaultLimits,
+		Splits: [][]byte{r.inStores([]byte("b")), r.inStores(watchKey(watchKeys / 2))},
 	})
-	if o == nil {
-		return &r.watchScenario
-	}
+	r.delays.faultless = true
 	w, bound := r.world, r.interval+watchSlack
-	defer w.Close()
 	r.calmAt = w.Now().Add(2 * bound)
 	watchers := r.startSteadyWatchers()
 	r.startTrouble()
@@ -53,16 +46,16 @@ func runStallScenario(seed uint64, trace io.Writer, opts ...app.ClientOption) *w
 		w.Run(w.Now().Add(delaySampling), nil)
 		for _, watcher := range watchers {
 			if lag := ts.Sub(w.Reserve(1), watcher.through); lag > r.interval+time.Second {
-				r.report("%s is %v behind on a calm cluster, with an interval of %v", watcher.name, lag, r.interval)
+				r.lapsef(verdict.WatchLag, "%s is %v behind on a calm cluster, with an interval of %v", watcher.name, lag,
+					r.interval)
 				end = 0
 			}
 		}
 	}
 	if r.registrations > 0 {
-		r.report("%d scans on a calm cluster, with an interval of %v", r.registrations, r.interval)
+		r.lapsef(verdict.WatchLag, "%d scans on a calm cluster, with an interval of %v", r.registrations, r.interval)
 	}
-	r.conclude(o)
-	return &r.watchScenario
+	r.history.check(&r.Findings)
 }
 
 // OnWatchProgress implements [app.WatchHook].
@@ -115,7 +108,7 @@ func (r *stallScenario) startTrouble() {
 			defer cancel()
 			t.Sleep((r.interval + watchSlack) * time.Duration(r.choose(32)) / 64)
 			if err := trouble(ctx, t, db, process, key); err != nil {
-				r.report("%s has failed: %v", name, err)
+				r.failf(verdict.Liveness, "%s has failed: %v", name, err)
 			}
 		})
 	}
@@ -172,7 +165,7 @@ func (r *stallScenario) loseConflict(
 	if _, err := tx.Commit(ctx); !errors.Is(err, app.ErrConflict) {
 		return errors.Join(errors.New("no conflict"), err)
 	}
-	r.marks[MarkWatchConflictLost]++
+	r.Marks[MarkWatchConflictLost]++
 	return nil
 }
 
@@ -212,7 +205,7 @@ func (r *stallScenario) flushAndWait(
 
 // changeRegions splits a watched region, and moves the leaders.
 func (r *stallScenario) changeRegions(_ context.Context, t *sim.Task, _ *app.Client, _ *sim.Client, key []byte) error {
-	r.world.Split(r.world.Boundary(append([]byte(r.prefix), key...)))
+	r.world.Split(r.world.Boundary(r.inStores(key)))
 	for _, region := range r.world.Regions() {
 		t.Sleep(time.Second)
 		r.world.Transfer(region.ID, draw[ports.StoreID](r.world, 1, 2, 3))

@@ -77,7 +77,8 @@ func transfer(t require.TestingT, c sim.Chooser, classify func(error) check.Outc
 	w.Run(ports.Never, nil)
 	require.Zero(t, process.Pending())
 	keys := []string{"account/00000", "account/00001"}
-	return slices.Concat(wrong, o.invariants.Wrong(), o.invariants.AtRest(), h.Wrong(keys, load.Kept{World: w}))
+	o.invariants.AtRest()
+	return slices.Concat(wrong, o.invariants.Wrong, h.Wrong(keys, load.Kept{World: w}))
 }
 
 // exactOutcome returns the outcome that the client reported. naiveOutcome treats every error as an abort.

@@ -75,11 +75,6 @@ func (Unwatched) Asked(*Client, *ports.Query)                        {}
 func (Unwatched) Probing(*Client, ports.Endpoint)                    {}
 func (Unwatched) Probed(*Client, ports.Endpoint, ports.CauseKind)    {}
 
-// TimestampMonitor is a [Monitor] that is also notified of each timestamp that reaches its client.
-type TimestampMonitor interface {
-	TimestampDelivered(ts ports.Timestamp)
-}
-
 // SafePointMonitor is a [Monitor] that is also notified of safe point updates in PD, including updates that leave the
 // value unchanged.
 type SafePointMonitor interface {

@@ -168,9 +168,6 @@ func (n *Network) deliverResult(q *pendingQuery, cause ports.CauseKind) {
 		ev.Kind, ev.TS = ports.EventTimestamp, q.ts
 		q.client.applyKeyspaceGroup(&ev)
 		n.Note(kernel.NoteTimestamp, uint64(q.client.id), 0, uint64(q.ts))
-		if m, ok := n.Monitor.(TimestampMonitor); ok {
-			m.TimestampDelivered(q.ts)
-		}
 	} else {
 		n.fillResultEvent(&ev, q, cause)
 	}
