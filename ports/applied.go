@@ -90,6 +90,13 @@ func (e *KeyError) MissingLock() (key []byte, missing bool) {
 	return key, true
 }
 
+// LockGone reports whether a store has refused to resolve a lock because the key no longer has it: the key has no
+// commit record for a commit, or has one for a rollback (src/storage/txn/actions: commit.rs, cleanup.rs).
+func (e *KeyError) LockGone() bool {
+	_, missing := e.MissingLock()
+	return missing || strings.HasPrefix(innermostError(e.Text), "Committed {")
+}
+
 // afterProposal reports whether an error message means that TiKV proposed the write and does not know its outcome
 // (src/server/raftkv: drop_on_applied_callback; src/storage/mod.rs).
 func afterProposal(text string) bool {

@@ -1,7 +1,6 @@
 package key
 
 import (
-	"bytes"
 	"slices"
 
 	"github.com/tikvx/tikvx/ports"
@@ -224,13 +223,4 @@ func (c Codec) decodeMvccInfo(i *ports.MvccInfo) bool {
 		}
 	}
 	return c.stripOptional(&l.Primary)
-}
-
-// MissingLock is like [ports.KeyError.MissingLock] for the error of a decoded reply, but always returns a user key.
-func (c Codec) MissingLock(e *ports.KeyError) (key []byte, missing bool) {
-	key, missing = e.MissingLock()
-	if missing && e.Kind == ports.KeyRetryable { // the key comes from the text of TiKV 8.5
-		return bytes.CutPrefix(key, c.Prefix())
-	}
-	return key, missing
 }

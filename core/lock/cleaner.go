@@ -172,7 +172,8 @@ func (l *cleanupTask) covers(f *ports.Fact) bool {
 }
 
 // coversRegion reports whether the worker is removing the transaction's locks from a region that contains all keys of
-// f. Concurrent requests for one region would only contend for the store's latches.
+// f. Concurrent requests for one region would only contend for the store's latches. If the region splits meanwhile, f's
+// locks can stay until the next call meets them.
 func (w *cleanupWorker) coversRegion(env *sm.Env, f *ports.Fact) bool {
 	l, region := &w.task, w.removal.keyWalk.call.Region()
 	if l.params.startTS != f.StartTS || !l.params.byRegion || l.expiredAt != 0 || region == nil {

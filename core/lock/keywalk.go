@@ -1,8 +1,6 @@
 package lock
 
 import (
-	"slices"
-
 	"github.com/tikvx/tikvx/core/route"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
@@ -55,11 +53,6 @@ func (w *keyWalk) send(env *sm.Env, now ports.Instant, req ports.Request, out *s
 
 // finishBatch drops the completed batch from the remaining keys.
 func (w *keyWalk) finishBatch() { w.remaining, w.batchLen = w.remaining[w.batchLen:], 0 }
-
-// skip drops key i of the batch. The other keys remain.
-func (w *keyWalk) skip(i int) {
-	w.remaining, w.batchLen = slices.Concat(w.remaining[:i], w.remaining[i+1:]), 0
-}
 
 // step passes an event to the call.
 func (w *keyWalk) step(env *sm.Env, ev *ports.Event, out *sm.Effects) {

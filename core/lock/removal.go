@@ -1,9 +1,7 @@
 package lock
 
 import (
-	"bytes"
 	"math"
-	"slices"
 
 	"github.com/tikvx/tikvx/core/route"
 	"github.com/tikvx/tikvx/core/sm"
@@ -125,11 +123,6 @@ func (c *lockRemoval) request(keys [][]byte) ports.Request {
 func (c *lockRemoval) onResult(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	switch r := c.keyWalk.call.Result(); r.Kind {
 	case route.Replied:
-		if i := c.missingLock(env, r.Reply); i >= 0 {
-			c.keyWalk.skip(i)
-			c.next(env, now, out)
-			return
-		}
 		if f := c.checkReply(r.Reply); f.Failed() {
 			c.fail(f)
 			return
@@ -139,20 +132,6 @@ func (c *lockRemoval) onResult(env *sm.Env, now ports.Instant, out *sm.Effects) 
 	case route.Failed, route.Regroup:
 		c.fail(r.Failure)
 	}
-}
-
-// missingLock returns the index of the batch's key on which the store has found neither the lock nor its commit record,
-// or -1. Another client has then resolved the lock, and GC has removed the record. The store has left the batch's other
-// locks in place.
-func (c *lockRemoval) missingLock(env *sm.Env, reply ports.Reply) int {
-	r, ok := reply.(*ports.ResolveLockReply)
-	if !ok || r.Err == nil || c.params.pessimistic {
-		return -1
-	}
-	key, missing := env.Codec.MissingLock(r.Err)
-	return slices.IndexFunc(c.keyWalk.remaining[:c.keyWalk.batchLen], func(k []byte) bool {
-		return missing && bytes.Equal(k, key)
-	})
 }
 
 // checkReply returns a failure if the reply has a key error or the wrong type.

@@ -64,22 +64,6 @@ func TestZeroForUpdateTSRollsBackAllLocks(t *testing.T) {
 	}
 }
 
-// Another client has resolved the lock on a, and GC has removed its commit record. The store then resolves no key.
-func TestRemovalGoesOnAfterAMissingLock(t *testing.T) {
-	for _, e := range []*ports.KeyError{
-		{Kind: ports.KeyTxnLockNotFound, Key: []byte("a")},
-		{Kind: ports.KeyRetryable, Text: "Error(Txn(Error(Mvcc(Error(TxnLockNotFound { start_ts: 1, key: [97] })))))"},
-	} {
-		c, r := newRemoval(removalParams{commitTS: ms(20)}, "a", "b")
-		r.Play("start")
-		feedReply(r, &ports.ResolveLockReply{Err: e})
-		require.False(t, c.Done())
-		require.Equal(t, coretest.Keys("b"), c.resolve.Keys)
-		feedReply(r, &ports.ResolveLockReply{Err: e})
-		require.True(t, c.Done() && c.failure.Failed(), "the error names no key of the request")
-	}
-}
-
 // A removal succeeds only with a reply of the matching type that has no error.
 func TestRemovalValidatesReply(t *testing.T) {
 	e := ports.KeyError{Kind: ports.KeyAbort}

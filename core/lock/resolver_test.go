@@ -1,6 +1,7 @@
 package lock
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"unsafe"
@@ -357,5 +358,29 @@ func TestJobsDoNotDependOnTheOrder(t *testing.T) {
 		jobs, ok := groupLocks(locks)
 		require.True(t, ok)
 		require.Equal(t, want, jobs)
+	}
+}
+
+// Another client has resolved the lock, and GC has removed a record. Only GC itself takes that for a failure.
+func TestCallerLooksAgainIfALockIsGone(t *testing.T) {
+	const text = "Error(Txn(Error(Mvcc(Error(%s { start_ts: TimeStamp(1), key: [107] })))))"
+	for _, c := range []struct {
+		purpose Purpose
+		status  string
+		err     ports.KeyError
+		fails   bool
+	}{
+		{Write, "committed T20", ports.KeyError{Kind: ports.KeyTxnLockNotFound, Key: []byte("k")}, false},
+		{Write, "committed T20", ports.KeyError{Kind: ports.KeyRetryable, Text: fmt.Sprintf(text, "TxnLockNotFound")}, false},
+		{Write, "rolledback expired", ports.KeyError{Kind: ports.KeyAbort, Text: fmt.Sprintf(text, "Committed")}, false},
+		{Write, "committed T20", ports.KeyError{Kind: ports.KeyAbort, Text: fmt.Sprintf(text, "BadFormat")}, true},
+		{Collect, "committed T20", ports.KeyError{Kind: ports.KeyTxnLockNotFound, Key: []byte("k")}, true},
+	} {
+		p := scenario{c.purpose, "meet k<p@T10\npresent #1 T50\nstatus #2 " + c.status, "settling"}.run(t)
+		p.RespondLast(coretest.Reply(&ports.ResolveLockReply{Err: &c.err}))
+		require.True(t, p.caller.resolver.Resolved(), "%+v", c)
+		result := p.caller.resolver.Result()
+		require.Equal(t, c.fails, result.Failure.Failed(), "%+v", c)
+		require.Equal(t, c.fails, result.Wait == 0, "%+v", c)
 	}
 }

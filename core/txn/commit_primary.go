@@ -290,7 +290,10 @@ func (p *primaryCommit) evidenceOf(env *sm.Env, e *ports.KeyError) evidence {
 
 // primaryLockMissing reports whether e says that the primary has neither its lock nor a commit record.
 func (p *primaryCommit) primaryLockMissing(env *sm.Env, e *ports.KeyError) bool {
-	key, missing := env.Codec.MissingLock(e)
+	key, missing := e.MissingLock()
+	if missing && e.Kind == ports.KeyRetryable { // the key comes from the text of TiKV 8.5
+		key, missing = bytes.CutPrefix(key, env.Codec.Prefix())
+	}
 	return missing && bytes.Equal(key, p.common.primary)
 }
 
