@@ -37,7 +37,7 @@ func (a *clientState) recordStaleEpoch(t *sim.Attempt, f *ports.RegionFault) {
 	}
 }
 
-// checkStaleEpoch reports an attempt that uses a rejected epoch too often.
+// checkStaleEpoch finds an attempt that uses a rejected epoch too often.
 func (m *Stores) checkStaleEpoch(a *clientState, t *sim.Attempt) {
 	r, refused := a.stale[t.Header.Region]
 	switch {

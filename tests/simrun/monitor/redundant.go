@@ -29,7 +29,7 @@ func (m *Invariants) recordPush(q *ports.CheckTxnStatusRequest, r *ports.CheckTx
 	}
 }
 
-// checkLockHit reports a reader that is repeatedly blocked by a lock that it may bypass.
+// checkLockHit finds a reader that is repeatedly blocked by a lock that it may bypass.
 func (m *Invariants) checkLockHit(reader ports.Timestamp, key []byte, err *ports.KeyError) {
 	if err == nil {
 		m.clearLockHits(reader, key)
@@ -89,7 +89,7 @@ func (m *Invariants) clearLockHits(reader ports.Timestamp, key []byte) {
 	}
 }
 
-// Asked reports a PD query that duplicates a query that the same client has in flight. Two kinds are exempt: queries
+// Asked finds a PD query that duplicates a query that the same client has in flight. Two kinds are exempt: queries
 // for the store list, which application calls send independently, and queries with [ports.Query].Separate, which need a
 // newer response.
 func (m *Invariants) Asked(client string, q *ports.Query, waiting bool) {

@@ -50,7 +50,7 @@ func (m *Rounds) Submitted(a *sim.Attempt) {
 	}
 }
 
-// checkRetry reports the blocking locks that should have been resolved before the retry.
+// checkRetry finds the blocking locks that should have been resolved before the retry.
 func (m *Rounds) checkRetry(a *sim.Attempt, e *blockedCall) {
 	if !a.Header.IsRetry {
 		return // skip a new call that reuses the address of a finished call

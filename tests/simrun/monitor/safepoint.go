@@ -62,7 +62,7 @@ func (m *Invariants) checkGCDelay(last, now ports.GCState) {
 	if m.collectors == nil || now.Keyspace != ports.NullKeyspace {
 		return
 	}
-	at := m.allocated().Physical()
+	at := max(m.allocated().Physical(), (time.Duration(m.now) + m.clockOffset).Milliseconds())
 	if now.TxnSafePoint != last.TxnSafePoint {
 		m.advances = append(m.advances, safePointAdvance{now.TxnSafePoint, at})
 	}

@@ -85,23 +85,23 @@ const defaultLockTTL = 3 * time.Second
 // LocksLive sets the minimum TTL of the clients' locks. Call it before the first request.
 func (m *Invariants) LocksLive(ttl time.Duration) { m.minTTL = ttl }
 
-// checkRollbackIfNotExist reports a request that sets RollbackIfNotExist before any lock of the transaction has
+// checkRollbackIfNotExist finds a request that sets RollbackIfNotExist before any lock of the transaction has
 // expired. Such a request is premature, because the primary's prewrite may still be in flight (client-go:
 // getTxnStatusFromLock). A client that queries the outcome of a commit has seen no lock, and must wait for the minimum
-// TTL.
+// TTL. GC and DeleteRange, which ask at the greatest timestamp, need not wait.
 func (m *Invariants) checkRollbackIfNotExist(q *ports.CheckTxnStatusRequest) {
 	end, met := m.expiries[q.LockTS]
 	if !met { // a lock that another client sees later does not bind the sender of this query
 		end = lockExpiry(q.LockTS.Physical() + m.minTTL.Milliseconds())
 		m.expiries[q.LockTS] = end
 	}
-	if q.RollbackIfNotExist && int64(end) >= m.allocated().Physical() {
+	if q.RollbackIfNotExist && q.CurrentTS != ports.MaxTimestamp && int64(end) >= m.allocated().Physical() {
 		m.Lapse(verdict.EarlyRollback,
 			"%d is to be rolled back unless it is found, and no client has seen an expired lock of it", q.LockTS)
 	}
 }
 
-// Locking reports a prewrite whose locks would already be expired when written. A client that met such a lock could
+// Locking finds a prewrite whose locks would already be expired when written. A client that met such a lock could
 // roll back the transaction at once (client-go: keepAlive and txnLockTTL). at is the send time.
 func (m *Invariants) Locking(q *ports.PrewriteRequest, at ports.Instant) {
 	t := m.txn(q.StartTS)
@@ -135,7 +135,7 @@ func (m *Invariants) Locked(q *ports.PrewriteRequest, r *ports.PrewriteReply, at
 // Clock records that PD's clock had reached ts by the given instant. The largest offset from the simulated clock is
 // kept. Call it when the run begins, since a timestamp that the monitor sees late understates a transaction's age.
 func (m *Invariants) Clock(ts ports.Timestamp, at ports.Instant) {
-	m.clockOffset = max(m.clockOffset, physical(ts)-time.Duration(at))
+	m.now, m.clockOffset = at, max(m.clockOffset, physical(ts)-time.Duration(at))
 }
 
 // age returns the age of a transaction at the given instant, by PD's clock.
@@ -152,8 +152,8 @@ func physical(ts ports.Timestamp) time.Duration {
 // ttlTolerance is how far a heartbeat's TTL may exceed the limit, because transaction ages are estimates.
 const ttlTolerance = 20 * time.Millisecond
 
-// Renewed records a heartbeat and checks its TTL. It reports a TTL that has already expired: a store keeps the larger
-// TTL, so the heartbeat would have no effect (src/storage/txn/commands/txn_heart_beat.rs). It also reports a remaining
+// Renewed records a heartbeat and checks its TTL. It finds a TTL that has already expired: a store keeps the larger
+// TTL, so the heartbeat would have no effect (src/storage/txn/commands/txn_heart_beat.rs). It also finds a remaining
 // TTL that exceeds both a new lock's TTL and three times the transaction's age: if the client crashed, its locks would
 // block other transactions for that long.
 func (m *Invariants) Renewed(q *ports.TxnHeartBeatRequest, at ports.Instant) {
@@ -180,7 +180,7 @@ func (m *Invariants) Prolonged(q *ports.TxnHeartBeatRequest, r *ports.TxnHeartBe
 	}
 }
 
-// Working reports a transaction that is still running although its locks may have expired and it has sent no heartbeat
+// Working finds a transaction that is still running although its locks may have expired and it has sent no heartbeat
 // (client-go: ttlManager.keepAlive).
 func (m *Invariants) Working(start ports.Timestamp, at ports.Instant) {
 	t := m.txn(start)

@@ -21,9 +21,11 @@ type Plan struct {
 	// raw is set if the callers use only raw keys, without a transaction.
 	raw bool
 	// tikv85 is set if the stores and PD behave like the release 8.5 instead of master.
-	tikv85   bool
-	clients  [2]clientPlan
-	programs []program
+	tikv85 bool
+	// leftDerive and snapshotTimeouts are those of sim.Config.
+	leftDerive, snapshotTimeouts bool
+	clients                      [2]clientPlan
+	programs                     []program
 }
 
 // weather is the kind of disturbance during a run. The cluster counts as healthy under every kind except faulty.
@@ -153,7 +155,22 @@ func Draw(seed uint64) *Plan {
 	if !p.raw {
 		d.addDependencies()
 	}
+	p.leftDerive, p.snapshotTimeouts = d.oneIn(3), !d.oneIn(5)
 	return p
+}
+
+// Settings names the plan's disturbance and the shape of its cluster.
+func (p *Plan) Settings() []string {
+	settings := []string{p.weather.String()}
+	for name, is := range map[string]bool{
+		"TiKV 8.5": p.tikv85, "PD 8.5": p.tikv85, "left derive": p.leftDerive, "no snapshot timeouts": !p.snapshotTimeouts,
+	} {
+		if is {
+			settings = append(settings, name)
+		}
+	}
+	slices.Sort(settings[1:])
+	return settings
 }
 
 // drawer draws the parts of a plan.
@@ -361,7 +378,7 @@ func (s *step) String() string {
 
 // String lists the plan's options and calls.
 func (p *Plan) String() string {
-	lines := []string{fmt.Sprintf("seed %d: %s, split at %v, 8.5: %v", p.seed, p.weather, p.splits, p.tikv85)}
+	lines := []string{fmt.Sprintf("seed %d: %s, split at %v", p.seed, strings.Join(p.Settings(), ", "), p.splits)}
 	for i, c := range p.clients {
 		lines = append(lines, fmt.Sprintf("client %d: %v, defaults %v #%d", i, c.options, c.defaults, c.arg))
 	}

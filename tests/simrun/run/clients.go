@@ -54,6 +54,9 @@ func (t *trial) drawClients(s *setup) {
 		t.options = append(t.options, app.WithLogger(slog.New(slog.NewTextHandler(io.Discard, nil))),
 			app.WithFlightRecorder(64, func(io.Reader) {}))
 	}
+	if !t.has("no hooks", 4) { // hooks change the path of a call
+		t.options = append(t.options, app.WithHooks(errorChecker{t}))
+	}
 	if !s.TimestampService && t.has("TiDB origin", 6) {
 		t.options = append(t.options, app.WithTiDBOrigin())
 	}
@@ -124,6 +127,19 @@ func (t *trial) open(name string, opts ...app.ClientOption) (*app.Client, *sim.C
 	}
 	t.observer.slots[process] = slots
 	return db, process
+}
+
+// errorChecker is an [app.CallHook] that reports the errors that nothing explains, even if their caller ignores them.
+type errorChecker struct{ *trial }
+
+// OnCallStart implements [app.CallHook].
+func (errorChecker) OnCallStart(ctx context.Context, _ app.CallStart) context.Context { return ctx }
+
+// OnCallEnd implements [app.CallHook].
+func (c errorChecker) OnCallEnd(_ context.Context, call app.CallEnd) {
+	if errors.Is(call.Err, app.ErrInternal) || errors.Is(call.Err, app.ErrProtocol) {
+		c.failf(verdict.Retries, "no fault explains the error: %v", call.Err)
+	}
 }
 
 // randomAdmission is an [app.AdmitHook] that refuses, delays and tags requests at random until the cluster is healed.

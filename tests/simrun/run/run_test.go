@@ -68,12 +68,12 @@ func TestSweepsReportCoverage(t *testing.T) {
 
 // A scenario without a baseline would pass with any rate.
 func TestEachScenarioHasABaseline(t *testing.T) {
-	for _, s := range scenarios {
+	for _, name := range Names() {
 		sum := NewSweep()
 		for range 20 {
-			sum.Add(&Report{Scenario: s.name, Lapses: []verdict.Lapse{{Cost: "new"}}})
+			sum.Add(&Report{Scenario: name, Subject: name, Lapses: []verdict.Lapse{{Cost: "new"}}})
 		}
-		require.Len(t, sum.Excess(), 1, s.name)
+		require.Len(t, sum.Excess(), 1, name)
 	}
 }
 

@@ -117,6 +117,8 @@ func (s *hotReadScenario) write(key int, value []byte) {
 	s.explains(err)
 	if commit, err := tx.Commit(ctx); err == nil {
 		s.acknowledged[key] = max(s.acknowledged[key], commit.TS)
+	} else {
+		s.explains(err)
 	}
 }
 

@@ -10,7 +10,8 @@ import (
 // ends with the reduced plan.
 func runPairs(t *trial) {
 	plan := pairs.Draw(t.random.Uint64())
-	t.Findings = pairs.Run(plan, pairs.Config{Trace: t.trace}).Findings
+	result := pairs.Run(plan, pairs.Config{Trace: t.trace})
+	t.Findings, t.Settings, t.Events, t.Hash = result.Findings, plan.Settings(), result.Events, result.Hash
 	if len(t.Wrong) > 0 && t.trace != nil {
 		fmt.Fprintln(t.trace, plan.Explain())
 	}

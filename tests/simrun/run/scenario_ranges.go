@@ -41,7 +41,7 @@ func runRanges(t *trial) {
 			err = target.Run(ctx, draw(w, target.Calls()...), space.DrawAny(t.choose))
 		}
 		if err = errors.Join(err, target.Close(ctx)); err != nil {
-			t.failf(verdict.KeyRanges, "%v", err)
+			t.failf(verdict.Documented, "%v", err)
 		}
 	})
 }

@@ -156,6 +156,8 @@ func (r *workloadScenario) step(user *load.Task, usual time.Duration) bool {
 	switch {
 	case !r.explains(err) || usual == 0:
 	case errors.Is(err, app.ErrTxnAborted) && (r.profile.faults != 0 || r.knobs.LockTTL < shortLockTTL):
+	case err != nil && r.profile.faults == 0 && !r.overloaded:
+		r.failf(verdict.HealthyErrors, "%s: %v", user.Name, err)
 	case err != nil:
 		r.lapsef(verdict.FailedStep, "%s: %v", user.Name, err)
 	default:

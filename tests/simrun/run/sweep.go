@@ -53,6 +53,9 @@ func (s *Sweep) Add(r *Report) {
 	s.Triples.Add(r.Triples)
 	s.Needed.Add(r.Needed)
 	s.Rates.Add(r.Scenario, r.Seed, r.Lapses)
+	if r.Subject != r.Scenario { // each workload also has rates of its own
+		s.Rates.Add(r.Subject, r.Seed, r.Lapses)
+	}
 	if s.met[r.Subject] == nil {
 		s.met[r.Subject] = map[string]int{}
 	}

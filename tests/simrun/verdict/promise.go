@@ -4,8 +4,11 @@ package verdict
 type Promise string
 
 // Liveness is the only rule of progress that holds for every scenario. docs/internals/simulator.md states the bound.
-const Liveness Promise = "Once the last fault has ended, every call succeeds and every task finishes within a " +
+const Liveness Promise = "Once the last fault has ended, calls succeed again and every task finishes within a " +
 	"generous bound"
+
+// Documented stands for the comment of the call that a violation names. docs/internals/simulator.md states it.
+const Documented Promise = "each call has the result that its comment states"
 
 // The safety invariants of the protocol, from the comment of package monitor.
 const (
@@ -69,7 +72,6 @@ const (
 	ServeGC          Promise = "ServeGC runs rounds of Admin.GC until ctx ends or the client is closed"
 	GCResolvesLocks  Promise = "GC resolves the locks of older transactions"
 	DeleteRange      Promise = "DeleteRange destroys all MVCC versions and locks in a range"
-	KeyRanges        Promise = "An empty Start means the first key, and an empty End means no upper bound"
 	NewReplica       Promise = "a region gets a new replica, while none suits the option of a replica read"
 	RemovedStore     Promise = "closes its connections and drops it from db.Health() within ten minutes"
 	IdleProbes       Promise = "probes it every second while calls need it; otherwise backs off to once a minute"
@@ -88,7 +90,6 @@ const (
 
 // The rules for combinations of options and calls, from the comment of package pairs.
 const (
-	Documented    Promise = "Each call has the result that its comment states"
 	Refusals      Promise = "A call is ErrMisuse exactly if it matches one of the rules"
 	OptionsApply  Promise = "Requests carry their transaction's options"
 	ErrorKey      Promise = "Error.Key is a key of the call"

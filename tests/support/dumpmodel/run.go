@@ -195,6 +195,9 @@ func (r *run) dumpBesideWriters(span time.Duration) (saved string, count int) {
 	r.do("dump", func(ctx context.Context, db *app.Client) error {
 		out, before := &stalledOutput{until: end}, int(r.acknowledged.Load())
 		if _, err := dump.Write(ctx, db, out, opts); err != nil {
+			// A fault can delay the barrier until GC has passed. Once the dump has begun, the barrier protects it.
+			passed := errors.Is(err, app.ErrTooOld) && !errors.Is(err, dump.ErrBarrierLost)
+			require.False(w, passed && out.text.Len() > 0, "GC has passed a dump: %v", err)
 			return err
 		}
 		got, err := r.parse(out.text.String())

@@ -60,11 +60,12 @@ func Wait(w *simtest.World, turmoil time.Duration) {
 	time.Sleep(flightTime)
 }
 
-// Repeat calls f until it succeeds, until ctx ends, or until it fails with [app.ErrMisuse] or a final error.
+// Repeat calls f until it succeeds, until ctx ends, or until it fails with a final error or one that no fault
+// explains.
 func Repeat(ctx context.Context, f func() error, final ...error) error {
 	for {
 		err := f()
-		if err == nil || ctx.Err() != nil || errors.Is(err, app.ErrMisuse) || isAny(err, final) {
+		if err == nil || ctx.Err() != nil || isAny(err, append(final, app.ErrMisuse, app.ErrInternal, app.ErrProtocol)) {
 			return err
 		}
 		time.Sleep(backoff)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
 )
 
 func listRegions(ctx context.Context, t *Target, r app.KeyRange) error {
@@ -52,6 +53,10 @@ func expectDone(report app.RangeReport, err error) error {
 }
 
 func estimateGarbage(ctx context.Context, t *Target, r app.KeyRange) error {
+	// The estimate reads past locks, and the secondaries of the last write may still have theirs.
+	if _, err := t.db.Admin().ResolveLocks(ctx, app.KeyRange{}, ports.MaxTimestamp); err != nil {
+		return err
+	}
 	garbage, err := t.db.Admin().EstimateGarbage(ctx, r, 0)
 	return then(err, func() error { return t.expectCount(r, int(garbage.Keys)) })
 }
