@@ -233,6 +233,9 @@ func TestInvariantsAtRest(t *testing.T) {
 	d.commit(15, "a")
 	d.AtRest()
 	require.Len(t, d.Wrong, 1)
+	d.locks["b"].Kind = ports.KindLock
+	d.AtRest()
+	require.Len(t, d.Wrong, 1, "a lock that writes nothing may stay")
 	d.commit(15, "b")
 	d.AtRest()
 	require.Len(t, d.Wrong, 1)

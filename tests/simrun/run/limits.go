@@ -17,8 +17,7 @@ import (
 //   - the requests in flight to a store never exceed the limit;
 //   - the requests that are exempt do not wait, except that a repeated rollback may wait in a backlog;
 //   - no request starves: none is overtaken by a later one of the same or a lower priority, and none waits while its
-//     store has room. limits_order.go has these rules, and their exceptions for overload. A breach is a
-//     lapse.
+//     store has room. limits_order.go has these rules, and their exceptions for overload. A breach is a lapse.
 type slotChecker struct {
 	sm.Visitor
 	trial    *trial
@@ -28,9 +27,7 @@ type slotChecker struct {
 	waits []slotWait
 	// rollingBack has the calls whose last attempt was a rollback.
 	rollingBack map[callAddress]bool
-	// sentAt has the requests in flight.
-	sentAt map[*sim.Attempt]ports.Instant
-	lanes  map[ports.StoreID]*[sm.Lanes]laneState
+	lanes       map[ports.StoreID]*[sm.Lanes]laneState
 }
 
 // callAddress identifies a routed call by its operation and its address in the state machine.
@@ -42,7 +39,7 @@ type callAddress struct {
 func newSlotChecker(t *trial, limit int) *slotChecker {
 	return &slotChecker{
 		Visitor: &t.triples, trial: t, limit: limit, inFlight: map[ports.StoreID]int{}, rollingBack: map[callAddress]bool{},
-		sentAt: map[*sim.Attempt]ports.Instant{}, lanes: map[ports.StoreID]*[sm.Lanes]laneState{},
+		lanes: map[ports.StoreID]*[sm.Lanes]laneState{},
 	}
 }
 
@@ -67,11 +64,8 @@ func (c *slotChecker) count(a *sim.Attempt, n int) {
 	}
 	lane := c.lane(a.To.Store, sm.LaneOf(a.Request.Verb()))
 	lane.inFlight += n
-	if now := c.trial.world.Now(); n > 0 {
-		c.sentAt[a] = now
-	} else {
-		lane.slowest, lane.endedAt = max(lane.slowest, now.Sub(c.sentAt[a])), now
-		delete(c.sentAt, a)
+	if now := c.trial.world.Now(); n < 0 {
+		lane.slowest, lane.endedAt = max(lane.slowest, now.Sub(a.Sent)), now
 	}
 	if c.inFlight[a.To.Store] += n; c.inFlight[a.To.Store] > c.limit {
 		c.trial.failf(verdict.StoreLimit, "%s has more than %d requests in flight to store %d", a.Client.Name(), c.limit,
