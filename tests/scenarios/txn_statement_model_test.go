@@ -405,7 +405,8 @@ func TestStatementReadsMatchSnapshots(t *testing.T) {
 	beside := actions("get", "get", "put", "insert", "write", "exists", "share", "share", "lose", "rest")
 	rapid.Check(t, func(t *rapid.T) {
 		wrong := ""
-		runTask(t, sim.Config{Splits: keyList("b")}, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
+		config := sim.Config{Splits: keyList("b"), TiKV85: rapid.Bool().Draw(t, "TiKV 8.5")}
+		runTask(t, config, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
 			require.NoError(t, put(ctx, db, "a", "first"))
 			require.NoError(t, put(ctx, db, "s", "first"))
 			tx, err := db.Begin(ctx, app.Pessimistic())
