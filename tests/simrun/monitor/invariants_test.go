@@ -100,6 +100,13 @@ func TestInvariantsAccept(t *testing.T) {
 			d.resolve(0)
 		},
 		"secondary rolled back, its primary never came": func(d *fakeDB) { d.lock("b"); d.rollback("b") },
+		"resolved to rollback, its primary locked again": func(d *fakeDB) {
+			d.lock("a", "b")
+			d.rollback("a")
+			delete(d.records, "a") // by GC
+			d.lock("a")
+			d.resolve(0, "b")
+		},
 		"read of the newest": func(d *fakeDB) {
 			d.read(ports.MaxTimestamp, "a")
 			d.lock("a")
