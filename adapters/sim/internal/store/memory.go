@@ -28,9 +28,9 @@ func (s *Store) Keep(request any, locks []mvcc.MemoryLock, until ports.Instant) 
 	s.Memory = append(s.Memory, pendingPrewrite{request: request, locks: locks, maxTS: s.MaxTS, until: until})
 }
 
-// Release removes a request's in-memory locks when the request is applied or dropped.
+// Release removes a request's in-memory locks when the request is applied or dropped. If it had any, Release sets
+// Applying, which the caller clears when it has served the request.
 func (s *Store) Release(request any) {
-	s.Applying, s.Chosen = false, 0
 	for i := range s.Memory {
 		if held := &s.Memory[i]; held.request == request {
 			s.Applying, s.Chosen = true, held.maxTS
