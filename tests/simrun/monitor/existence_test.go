@@ -22,6 +22,21 @@ func (d *fakeDB) heartbeat(primary string) {
 		&ports.TxnHeartBeatReply{})
 }
 
+// holdPrimary shows the monitor a pessimistic primary lock with the given TTL.
+func (d *fakeDB) holdPrimary(key string, ttl uint64) {
+	d.locks[key] = &mvcc.Lock{
+		Primary: []byte(key), StartTS: 10, ForUpdateTS: 11, Kind: ports.KindPessimisticLock, TTL: ttl,
+	}
+	d.heartbeat(key)
+}
+
+// expire rolls back a primary lock as expired, 2 ms after the transaction's start.
+func (d *fakeDB) expire(key string) {
+	d.now = 2 << 18
+	delete(d.locks, key)
+	d.status(key, &ports.CheckTxnStatusReply{Action: ports.ActionTTLExpireRollback})
+}
+
 func TestExistenceAndTTLAccept(t *testing.T) {
 	for name, run := range map[string]func(*fakeDB){
 		"insert of what was deleted": func(d *fakeDB) {
@@ -40,13 +55,32 @@ func TestExistenceAndTTLAccept(t *testing.T) {
 			d.records["b"] = []mvcc.Write{{CommitTS: 20}}
 			d.prewriteAbsent("b", ports.KindCheckNotExists)
 		},
+		"new primary lock after a release": func(d *fakeDB) {
+			d.holdPrimary("b", 100)
+			delete(d.locks, "b")
+			d.Executed(&ports.Header{}, &ports.PessimisticRollbackRequest{StartTS: 10, Keys: [][]byte{[]byte("b")}},
+				&ports.PessimisticRollbackReply{})
+			d.holdPrimary("b", 1)
+			d.expire("b")
+		},
+		"new primary beside a lost release": func(d *fakeDB) {
+			d.holdPrimary("b", 100)
+			d.holdPrimary("a", 1)
+			d.expire("a")
+		},
+		"primary lock replaced": func(d *fakeDB) {
+			d.holdPrimary("b", 100)
+			q := &ports.PessimisticLockRequest{StartTS: 10, Primary: []byte("b")}
+			q.Mutations = append(q.Mutations, ports.Mutation{Key: []byte("b")})
+			d.Executed(&ports.Header{}, q, &ports.PessimisticLockReply{})
+			d.holdPrimary("b", 1)
+			d.expire("b")
+		},
 		"killed after its time": func(d *fakeDB) {
 			d.lock("a")
 			d.locks["a"].TTL = 1
 			d.heartbeat("a")
-			d.now = 2 << 18
-			d.rollback("a")
-			d.status("a", &ports.CheckTxnStatusReply{Action: ports.ActionTTLExpireRollback})
+			d.expire("a")
 		},
 	} {
 		d := newDisk()
@@ -70,13 +104,16 @@ func TestExistenceAndTTLReject(t *testing.T) {
 			d.records["b"] = []mvcc.Write{{CommitTS: 5}}
 			d.prewriteAbsent("b", ports.KindCheckNotExists)
 		}},
+		{"was to live until 100", func(d *fakeDB) {
+			d.holdPrimary("a", 100)
+			d.holdPrimary("a", 1)
+			d.expire("a")
+		}},
 		{"was to live until 2", func(d *fakeDB) {
 			d.lock("a")
 			d.locks["a"].TTL = 2
 			d.heartbeat("a")
-			d.now = 2 << 18
-			d.rollback("a")
-			d.status("a", &ports.CheckTxnStatusReply{Action: ports.ActionTTLExpireRollback})
+			d.expire("a")
 		}},
 	} {
 		d := newDisk()
