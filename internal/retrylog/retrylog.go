@@ -46,12 +46,15 @@ func (l *Loop) Failed(ctx context.Context, message string, cause error, args ...
 	}
 }
 
-func (l *Loop) recordFailure() (failing time.Duration, due bool) {
-	clock := l.Now
-	if clock == nil {
-		clock = time.Now
+func (l *Loop) now() time.Time {
+	if l.Now == nil {
+		return time.Now()
 	}
-	now := clock()
+	return l.Now()
+}
+
+func (l *Loop) recordFailure() (failing time.Duration, due bool) {
+	now := l.now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.failingSince.IsZero() {
@@ -87,14 +90,14 @@ func (l *Loop) Pending(ctx context.Context, message string, cause error, args ..
 	if cause == nil {
 		cause = errPending
 	}
-	stopped := make(chan struct{})
+	stopped, first := make(chan struct{}), l.firstReport()
 	var reporter sync.WaitGroup
 	reporter.Go(func() {
-		for {
+		for wait := first; ; wait = Interval {
 			select {
 			case <-stopped:
 				return
-			case <-time.After(Interval):
+			case <-time.After(wait):
 				l.Failed(ctx, message, cause, args...)
 			}
 		}
@@ -103,6 +106,18 @@ func (l *Loop) Pending(ctx context.Context, message string, cause error, args ..
 		close(stopped)
 		reporter.Wait()
 	}
+}
+
+// firstReport returns how long [Loop.Pending] waits before its first report. If the loop is failing, the silence counts
+// from the last warning, because the failures since then have not been logged.
+func (l *Loop) firstReport() time.Duration {
+	now := l.now()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.failingSince.IsZero() {
+		return Interval
+	}
+	return min(Interval, l.quietUntil.Add(Interval/2).Sub(now))
 }
 
 func (l *Loop) warn(ctx context.Context, message string, cause error, args []any) {

@@ -3,6 +3,7 @@ package retrylog
 import (
 	"errors"
 	"log/slog"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -44,4 +45,32 @@ func TestPendingWarnsUntilItIsStopped(t *testing.T) {
 		}
 		require.Equal(t, 3, strings.Count(log.String(), "msg=waiting"))
 	})
+}
+
+// A failure just before the next warning is due is silent, and the attempt after it may take long.
+func TestFailingLoopWarnsEachMinuteWhateverItsAttemptsTake(t *testing.T) {
+	for attempt := time.Second; attempt < 3*Interval; attempt += 1500 * time.Millisecond {
+		synctest.Test(t, func(t *testing.T) {
+			var log strings.Builder
+			l := Loop{Logger: slog.New(slog.NewTextHandler(&log, nil))}
+			l.Failed(t.Context(), "failed", nil)
+			warned := time.Now()
+			for _, takes := range []time.Duration{attempt, time.Hour} {
+				time.Sleep(5 * time.Second) // the backoff
+				stop := l.Pending(t.Context(), "failed", nil)
+				time.Sleep(takes)
+				stop()
+				l.Failed(t.Context(), "failed", nil)
+			}
+			lines := slices.Collect(strings.Lines(log.String()))
+			require.Greater(t, len(lines), 60)
+			for _, line := range lines[1:] {
+				at, err := time.Parse(time.RFC3339, strings.TrimPrefix(strings.Fields(line)[0], "time="))
+				require.NoError(t, err)
+				require.GreaterOrEqual(t, at.Sub(warned), Interval, attempt)
+				require.Less(t, at.Sub(warned), time.Minute, attempt)
+				warned = at
+			}
+		})
+	}
 }
