@@ -79,16 +79,20 @@ func (p *leaseProgress) hasLeader() bool {
 }
 
 // check checks that a healthy holder keeps its lease, and that each loss is logged. It also checks that a time without
-// a leader is short if a candidate is healthy, and has a warning each minute in any case.
+// a leader is short if a candidate is healthy, and has a warning each minute while campaigns fail. They do not fail
+// while they wait for the record of a lost lease, which can stay live for a TTL.
 func (p *leaseProgress) check() {
-	var led, ledOrWarned []tenure
+	var led, explained []tenure
 	healthySince := p.ended
 	for i, c := range p.campaigns {
 		warnings := c.warningTimes()
 		for _, t := range c.tenures {
 			led = append(led, *t)
+			if !errors.Is(t.cause, lease.ErrLost) {
+				continue
+			}
+			explained = append(explained, tenure{began: t.ended, ended: t.ended.Add(p.history.ttl)})
 			switch {
-			case !errors.Is(t.cause, lease.ErrLost):
 			case c.healthy:
 				p.history.failf(verdict.HealthyHolder, "candidate %d is healthy, and has lost its lease: %v", i+1, t.cause)
 			case !slices.ContainsFunc(warnings, t.ended.Equal):
@@ -96,7 +100,7 @@ func (p *leaseProgress) check() {
 			}
 		}
 		for _, at := range warnings {
-			ledOrWarned = append(ledOrWarned, tenure{began: at, ended: at})
+			explained = append(explained, tenure{began: at, ended: at})
 		}
 		if c.healthy && c.began.Before(healthySince) {
 			healthySince = c.began
@@ -105,7 +109,7 @@ func (p *leaseProgress) check() {
 	if gap := p.longestGap(led, healthySince); gap > electionTTLs*p.history.ttl {
 		p.history.failf(verdict.ElectionsEnd, "no leader for %v, although a candidate is healthy", gap)
 	}
-	if gap := p.longestGap(append(ledOrWarned, led...), p.campaigns[0].began); gap > warningInterval {
+	if gap := p.longestGap(append(explained, led...), p.campaigns[0].began); gap > warningInterval {
 		p.history.failf(verdict.LeaseWarnings, "no leader and no warning for %v", gap)
 	}
 }
