@@ -14,7 +14,7 @@ func (e *environment) OpenClient(ctx context.Context, opts []app.ClientOption) (
 	w := e.w
 	w.enterOrStop()
 	endpoint := w.sim.Client(e.Name())
-	db, err := w.openWith(endpoint, endpoint, opts, func(p app.Ports, opts ...app.ClientOption) (*app.Client, error) {
+	db, err := w.open(endpoint, endpoint, opts, func(p app.Ports, opts ...app.ClientOption) (*app.Client, error) {
 		return app.Open(ctx, func(ctx context.Context, _ app.Connection) (app.Ports, error) { return p, ctx.Err() }, opts...)
 	})
 	var failure *app.Error

@@ -199,7 +199,9 @@ func runBlockedCallers(t *testing.T, call func(context.Context, *blockedCaller) 
 		w.Do(func(world *sim.World) {
 			process := world.Client("checked")
 			clock.Timers, clock.sched = process, w.sched
-			db = w.open(process, clock, nil)
+			var err error
+			db, err = w.open(process, clock, nil, app.New)
+			require.NoError(t, err)
 		})
 		const tick = 100 * time.Millisecond
 		block := func() { time.Sleep(time.Until(time.Now().Truncate(tick).Add(tick))) }
