@@ -9,6 +9,7 @@ import (
 
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/internal/check"
+	"github.com/tikvx/tikvx/ports"
 )
 
 // DutyLoad stores pairs of doctors, at least one of whom must always be on call. A doctor goes off call only if the
@@ -58,6 +59,11 @@ func (d *DutyLoad) Step(t *Task) error {
 			sleep = time.Duration(1+t.choose(maxSleepSeconds)) * time.Second
 		}
 	}
+	// Update cannot interrupt its function, whose context does not show the default timeout.
+	latest := ports.Never
+	if _, ends := ctx.Deadline(); !ends {
+		latest = t.World.Now().Add(app.DefaultTimeout)
+	}
 	_, err := d.update(ctx, t, func(ctx context.Context, e recordedTxn) error {
 		if len(opts) > 0 {
 			if _, err := e.tx.Lock(ctx, [][]byte{[]byte(own)}); err != nil {
@@ -68,7 +74,7 @@ func (d *DutyLoad) Step(t *Task) error {
 		if err != nil {
 			return err
 		}
-		for end := t.World.Now().Add(sleep); t.World.Now() < end && ctx.Err() == nil; {
+		for end := min(t.World.Now().Add(sleep), latest); t.World.Now() < end && ctx.Err() == nil; {
 			t.World.Current().Sleep(min(end.Sub(t.World.Now()), 20*time.Millisecond))
 		}
 		sleep = 0 // do not sleep again in a retry
