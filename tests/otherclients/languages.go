@@ -22,11 +22,14 @@ type language struct {
 	readsTuples bool
 }
 
+// interpreter is the only Python for which tikv-client 0.0.4 has a build on Linux.
+const interpreter = "python3.11"
+
 var languages = []language{
 	{name: "Go", folder: "peer/check", install: installGo},
 	{
 		name: "Python", folder: "otherclients/python", install: installPython, readsTuples: true,
-		tools: [][]string{{"python3", "-c", "import ensurepip"}},
+		tools: [][]string{{interpreter, "-c", "import ensurepip"}},
 	},
 	{
 		name: "Java", folder: "otherclients/java", install: installJava,
@@ -70,7 +73,7 @@ func installGo(ctx context.Context, source, out string) ([]string, error) {
 func installPython(ctx context.Context, source, out string) ([]string, error) {
 	python := filepath.Join(out, "bin", "python")
 	if execute(ctx, python, "-c", "import pip") != nil {
-		if err := execute(ctx, "python3", "-m", "venv", "--clear", out); err != nil {
+		if err := execute(ctx, interpreter, "-m", "venv", "--clear", out); err != nil {
 			return nil, err
 		}
 	}
