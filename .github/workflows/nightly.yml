@@ -28,6 +28,9 @@ jobs:
           key: kills-${{ github.run_id }}
           restore-keys: kills-
       - uses: mamba-org/setup-micromamba@v2
+      - uses: actions/setup-python@v6 # for the step clients
+        with:
+          python-version: '3.11'
       - run: make nightly
 
   vulnerabilities:
