@@ -30,6 +30,13 @@ func (d *fakeDB) holdPrimary(key string, ttl uint64) {
 	d.heartbeat(key)
 }
 
+// relock shows the monitor a pessimistic lock request for the primary key. It changes no lock.
+func (d *fakeDB) relock(key string, ttl uint64) {
+	d.Executed(&ports.Header{}, &ports.PessimisticLockRequest{
+		Primary: []byte(key), StartTS: 10, TTL: ttl, Mutations: []ports.Mutation{{Key: []byte(key)}},
+	}, &ports.PessimisticLockReply{})
+}
+
 // expire rolls back a primary lock as expired, 2 ms after the transaction's start.
 func (d *fakeDB) expire(key string) {
 	d.now = 2 << 18
@@ -70,11 +77,21 @@ func TestExistenceAndTTLAccept(t *testing.T) {
 		},
 		"primary lock replaced": func(d *fakeDB) {
 			d.holdPrimary("b", 100)
-			q := &ports.PessimisticLockRequest{StartTS: 10, Primary: []byte("b")}
-			q.Mutations = append(q.Mutations, ports.Mutation{Key: []byte("b")})
-			d.Executed(&ports.Header{}, q, &ports.PessimisticLockReply{})
+			d.locks["b"].TTL = 1
+			d.relock("b", 1)
+			d.expire("b")
+		},
+		"primary lock lost, and taken again after a wait": func(d *fakeDB) {
+			d.holdPrimary("b", 100)
+			delete(d.locks, "b")
+			d.relock("b", 1)
 			d.holdPrimary("b", 1)
 			d.expire("b")
+		},
+		"primary lock flushed again": func(d *fakeDB) {
+			d.holdPrimary("a", 100)
+			d.flush(1, "a", "a")
+			d.expire("a")
 		},
 		"killed after its time": func(d *fakeDB) {
 			d.lock("a")
@@ -107,6 +124,25 @@ func TestExistenceAndTTLReject(t *testing.T) {
 		{"was to live until 100", func(d *fakeDB) {
 			d.holdPrimary("a", 100)
 			d.holdPrimary("a", 1)
+			d.expire("a")
+		}},
+		{"was to live until 101", func(d *fakeDB) { // the request has left the lock alone
+			d.holdPrimary("a", 101)
+			d.relock("a", 1)
+			d.expire("a")
+		}},
+		{"was to live until 50", func(d *fakeDB) { // the new lock has its own TTL
+			d.holdPrimary("a", 100)
+			d.locks["a"].TTL = 50
+			d.relock("a", 50)
+			d.expire("a")
+		}},
+		{"was to live until 102", func(d *fakeDB) { // the store has shortened a TTL without a request for it
+			d.holdPrimary("a", 102)
+			d.locks["a"].TTL = 1
+			d.Executed(&ports.Header{}, &ports.FlushRequest{
+				Primary: []byte("a"), StartTS: 10, TTL: 200, Generation: 1, Mutations: []ports.Mutation{{Key: []byte("a")}},
+			}, &ports.FlushReply{})
 			d.expire("a")
 		}},
 		{"was to live until 2", func(d *fakeDB) {

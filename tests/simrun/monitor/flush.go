@@ -59,7 +59,7 @@ func (m *Invariants) onFlush(q *ports.FlushRequest, reply ports.Reply) {
 			m.key(t, mutation.Key).inserted = true
 		}
 		if bytes.Equal(mutation.Key, m.primary(t)) {
-			m.key(t, mutation.Key).expiry = 0 // a flush replaces the lock's TTL, possibly with a shorter one
+			m.onRelock(t, mutation.Key, q.TTL)
 		}
 		m.checkKey(t, mutation.Key, true)
 	}
