@@ -93,11 +93,20 @@ func (w world) quickWriter(name string, f txnFunc) {
 
 // buildQuickly steps PD's clock by the wait that the build reports, so that the search has one poll and not twelve.
 func (w world) buildQuickly(ctx context.Context, db *app.Client, t recs) error {
-	return except(t.Build(ctx, db, table.BuildOptions{OnProgress: func(p table.Progress) {
+	return w.afterBuild(t.Build(ctx, db, table.BuildOptions{OnProgress: func(p table.Progress) {
 		if p.Wait > 0 {
 			w.Do(func(cluster *sim.World) { cluster.StepClock(p.Wait) })
 		}
-	}}), app.ErrKeyExists)
+	}}))
+}
+
+// afterBuild returns the error of a build, unless it has met duplicates. If Build itself has found a wrong index, the
+// run fails but goes on, so that the invariant judges the index too.
+func (w world) afterBuild(err error) error {
+	if errors.Is(err, table.ErrCorrupt) {
+		w.Errorf("%v", err)
+	}
+	return except(err, app.ErrKeyExists, table.ErrCorrupt)
 }
 
 func (w world) builder(name string, t recs) {
@@ -204,7 +213,7 @@ func TestSearchDuplicates(t *testing.T) {
 		w.committer("two", w.begin(put(withEmail, rec{ID: "2", Email: "z"})))
 		w.builder("builder", withEmail)
 		w.Wait()
-		w.NoErr(except(w.build(withEmail), app.ErrKeyExists))
+		w.NoErr(w.afterBuild(w.build(withEmail)))
 	})
 }
 
@@ -265,7 +274,7 @@ func searchAdvance(t *testing.T, start func(w world, own txnFunc)) {
 		w.committer("rival", w.begin(rival))
 		start(w, own)
 		w.Wait()
-		w.NoErr(except(w.build(withEmail), app.ErrKeyExists))
+		w.NoErr(w.afterBuild(w.build(withEmail)))
 	})
 }
 
@@ -304,7 +313,7 @@ func TestSearchAliasesBesideBuild(t *testing.T) {
 		w.quickWriter("new", put(withAliases, rec{ID: "2", Email: []string{"y z", "x z"}[w.Choose(2)]}))
 		w.builder("builder", withAliases)
 		w.Wait()
-		w.NoErr(except(w.build(withAliases), app.ErrKeyExists))
+		w.NoErr(w.afterBuild(w.build(withAliases)))
 	})
 }
 
