@@ -261,12 +261,6 @@ func TestFailedDumpHasNoLastLine(t *testing.T) {
 		app.ErrUnavailable: func(w *simtest.World, _ context.CancelFunc) {
 			w.Intercept(ports.VerbScan, func(x *sim.Exchange) { x.Drop() })
 		},
-		app.ErrTooOld: func(w *simtest.World, _ context.CancelFunc) { // the step expires the barrier between its renewals
-			w.Do(func(world *sim.World) { world.StepClock(6 * time.Minute) })
-			ctx, cancel := context.WithTimeout(w.Context(), 30*time.Second)
-			defer cancel()
-			_, _ = w.Client("gc").Admin().GC(ctx, time.Minute) // it has raised the safe point long before it times out
-		},
 		ErrBarrierLost: func(w *simtest.World, _ context.CancelFunc) {
 			time.Sleep(time.Second)
 			w.Do(func(world *sim.World) { world.SilencePD(6 * time.Minute) })

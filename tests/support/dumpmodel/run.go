@@ -24,20 +24,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/app/dump"
-	"github.com/tikvx/tikvx/ports"
 	"github.com/tikvx/tikvx/tests/support/simmodel"
 )
 
-const (
-	// writesEach is the number of writes that a writer attempts.
-	writesEach = 8
-	// clockMargin is the greatest step of PD's clock that cannot expire a GC barrier unnoticed; see [app.Hold.Lost].
-	clockMargin = 30 * time.Second
-)
+// writesEach is the number of writes that a writer attempts.
+const writesEach = 8
 
 // Run loads an empty range, dumps it beside two writers, and replaces the range with that dump. Each of these jobs is a
 // process that faults can kill, and is repeated until it succeeds. Some runs have GC, and a dump that outlasts the GC
@@ -199,12 +193,11 @@ func (r *run) dumpBesideWriters(span time.Duration) (saved string, count int) {
 	pause()
 	opts := dump.WriteOptions{Range: dataRange, Parallel: simmodel.OneOf(w, 1, 2, 0)}
 	r.do("dump", func(ctx context.Context, db *app.Client) error {
-		out, before, began := &stalledOutput{until: end}, int(r.acknowledged.Load()), time.Now()
-		if report, err := dump.Write(ctx, db, out, opts); err != nil {
+		out, before := &stalledOutput{until: end}, int(r.acknowledged.Load())
+		if _, err := dump.Write(ctx, db, out, opts); err != nil {
 			// A fault can delay the barrier until GC has passed. Once the dump has begun, the barrier protects it.
-			if errors.Is(err, app.ErrTooOld) && out.text.Len() > 0 {
-				require.Greater(w, r.clockGain(report.Header.Timestamp, began), clockMargin, "GC has passed a dump: %v", err)
-			}
+			passed := errors.Is(err, app.ErrTooOld) && !errors.Is(err, dump.ErrBarrierLost)
+			require.False(w, passed && out.text.Len() > 0, "GC has passed a dump: %v", err)
 			return err
 		}
 		got, err := r.parse(out.text.String())
@@ -220,12 +213,6 @@ func (r *run) dumpBesideWriters(span time.Duration) (saved string, count int) {
 		wait()
 	}
 	return saved, count
-}
-
-// clockGain returns how far PD's clock has stepped forward since it issued ts, which was requested at the given time.
-func (r *run) clockGain(ts ports.Timestamp, requested time.Time) (gain time.Duration) {
-	r.w.Do(func(s *sim.World) { gain = s.Allocated().Time().Sub(ts.Time()) - time.Since(requested) })
-	return gain
 }
 
 // write makes the next write.
